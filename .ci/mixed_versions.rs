@@ -4,7 +4,7 @@
 //! With `--cfg traced`, it sends a trace context wherever it can.
 #![allow(unexpected_cfgs)]
 
-use std::{env, error::Error, time::Duration};
+use std::{assert_matches, env, error::Error, time::Duration};
 
 use septa_core::{ProtocolId, connection::ReadError};
 use septa_driver::{
@@ -77,7 +77,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
             assert_eq!(requests.request(peer, vec![0; len], LONG).await?, len.to_string());
         }
         let refused = requests.request(peer, b"refuse", LONG).await;
-        assert!(matches!(refused, Err(RequestError::Refused { .. })), "{refused:?}");
+        assert_matches!(refused, Err(RequestError::Refused { .. }));
     }
 
     for len in [1, 100_000] {

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "what the sender allocates is counted on its own thread")]
 
 use std::{
+    assert_matches,
     sync::{Arc, mpsc},
     thread,
     time::Duration,
@@ -164,7 +165,7 @@ fn a_peer_that_never_reads_costs_the_watermark_and_nothing_to_forty_nine_others(
         drained(&news, &others).await;
         // As long as a connection lasts, however long it is silent.
         ask(&questions, stuck, QUESTIONS).await;
-        assert!(matches!(news.try_send(stuck, message(next)), Err(TrySendError::Full { .. })));
+        assert_matches!(news.try_send(stuck, message(next)), Err(TrySendError::Full { .. }));
 
         let stats = news.stats(&stuck).unwrap();
         let with_stuck = CountingAllocator::live_bytes() - before;

@@ -13,7 +13,7 @@
 //! let mut host = Host::new(None, None)?;
 //! host.start(0)?;
 //! host.connect(0, &format!("/ip4/192.0.2.1/tcp/4001/p2p/{peer}"))?;
-//! assert!(matches!(host.poll(0, &mut vec![0; BUFFER])?, Some(Event::Connect { .. })));
+//! std::assert_matches!(host.poll(0, &mut vec![0; BUFFER])?, Some(Event::Connect { .. }));
 //! # Ok::<(), septa_capi::Error>(())
 //! ```
 #![deny(clippy::undocumented_unsafe_blocks, unsafe_op_in_unsafe_fn)]

@@ -1,6 +1,6 @@
 //! Spans, as OpenTelemetry exports them. A program of its own, because it sets the global subscriber.
 
-use std::{cell::RefCell, sync::Once, time::Duration};
+use std::{assert_matches, cell::RefCell, sync::Once, time::Duration};
 
 use futures_util::future::join;
 use opentelemetry::trace::{SpanId, Status, TracerProvider};
@@ -99,7 +99,7 @@ fn a_dial_holds_its_handshake_and_tells_why_it_failed() {
     assert_eq!(lineage(&spans, "handshake"), "handshake:ok < dial:ok < job");
     let spans = job(&simulation, async { drop(nodes[0].dial_addr(&"/ip4/10.0.0.2/tcp/1".parse().unwrap()).await) });
     assert_eq!(lineage(&spans, "dial"), "dial:connection_refused < job");
-    assert!(matches!(spans.iter().find(|span| span.name == "dial").unwrap().status, Status::Error { .. }));
+    assert_matches!(spans.iter().find(|span| span.name == "dial").unwrap().status, Status::Error { .. });
     // Those of identify.
     assert_eq!(
         lineage(&job(&simulation, simulation.sleep(LONG)).into_iter().chain(spans).collect::<Vec<_>>(), "stream"),

@@ -1,7 +1,7 @@
 //! The peer that the other tests lean on, against itself: where both ends are rust-libp2p, every surprise
 //! is the harness's.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, future::try_join_all};
 use libp2p::{Stream, StreamProtocol};
@@ -110,7 +110,7 @@ async fn an_unknown_protocol_is_refused_by_name() {
     let (dialer, listener) = pair(patient()).await;
     let unknown = StreamProtocol::new("/septa-interop/unknown/1.0.0");
     let error = dialer.open_stream(listener.peer_id(), unknown.clone()).await.unwrap_err();
-    assert!(matches!(error, RustPeerError::UnsupportedProtocol(name) if name == unknown));
+    assert_matches!(error, RustPeerError::UnsupportedProtocol(name) if name == unknown);
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn a_wrong_peer_is_refused() {
     let stranger = RustPeer::spawn(RustPeerConfig { seed: Some([9; 32]), ..patient() }).peer_id();
     let address = listener.listen().await.unwrap();
     let error = dialer.dial(address, Some(stranger)).await.unwrap_err();
-    assert!(matches!(error, RustPeerError::WrongPeer { obtained } if obtained == listener.peer_id()));
+    assert_matches!(error, RustPeerError::WrongPeer { obtained } if obtained == listener.peer_id());
 }
 
 #[tokio::test]

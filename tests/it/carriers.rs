@@ -1,7 +1,7 @@
 //! Nodes on byte streams that the application supplies.
 
 use std::{
-    io,
+    assert_matches, io,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -83,7 +83,7 @@ async fn calls_channels_and_redials_work_also_on_a_stream_that_buffers() -> Resu
         let outbox = client.channel("news")?;
         outbox.send(id, vec![7; 50_000]).await?;
         let (ended, received) = tokio::join!(client.shutdown_gracefully(DEADLINE), timeout(DEADLINE, inbox.recv()));
-        assert!(matches!(received?, Some(Received::Message { body, .. }) if body.len() == 50_000));
+        assert_matches!(received?, Some(Received::Message { body, .. }) if body.len() == 50_000);
         ended?;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Typed channels and requests between two nodes.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
     future::{pending, ready},
     sync::{Condvar, Mutex},
@@ -376,7 +377,7 @@ async fn a_panic_in_decoding_fails_only_its_message() -> Result<()> {
         divisors.send(peer, vec![divisor]).await?;
     }
 
-    assert!(matches!(inbox.recv().await, Some((_, Quotient(3)))));
+    assert_matches!(inbox.recv().await, Some((_, Quotient(3))));
     assert_eq!(divisors.flush(peer).await.unwrap_err().messages, 1);
     assert_eq!(divisors.take_returned().unwrap().body, vec![0]);
     Ok(())
@@ -420,7 +421,7 @@ async fn the_messages_of_two_peers_are_decoded_at_the_same_time() -> Result<()> 
     }
 
     for receiver in receivers {
-        assert!(matches!(receiver.await?, Some((_, Meeting(true)))));
+        assert_matches!(receiver.await?, Some((_, Meeting(true))));
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Channels, topics and requests: their limits, their losses and their end.
 
-use std::{iter::from_fn, time::Duration};
+use std::{assert_matches, iter::from_fn, time::Duration};
 
 use septa_capi::{ErrorKind, Event, MAX_PROTOCOLS, Output};
 use septa_core::requests::{Refusal, RequestError};
@@ -93,7 +93,7 @@ fn a_topic_that_is_not_read_reports_its_loss() {
     let numbers: Vec<_> = from_fn(|| pair.b.host.receive(reader).ok()).map(|message| message.data[0]).collect();
     assert_eq!(numbers, Vec::from_iter(2..169));
     pair.settle();
-    assert!(matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2")));
+    assert_matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2"));
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_shutdown_reports_the_loss_of_a_topic_that_was_not_read_again() {
     pair.b.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     take!(pair.b, Event::Stopped => ());
-    assert!(matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2")));
+    assert_matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2"));
     assert_eq!(from_fn(|| pair.b.host.receive(reader).ok()).count(), 167);
 }
 

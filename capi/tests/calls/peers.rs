@@ -1,6 +1,6 @@
 //! Dialing, admission, ping, identify and the shutdown.
 
-use std::{io, time::Duration};
+use std::{assert_matches, io, time::Duration};
 
 use septa_capi::{ErrorKind::*, Event, InfoField, MAX_LOOKUPS, parse_ip};
 
@@ -119,7 +119,7 @@ fn a_connected_peer_is_pinged_and_stopped_comes_last() {
     take!(pair.a, Event::Pong { outcome: Ok(_), .. } => ());
     pair.a.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
-    assert!(matches!(pair.a.events[..], [.., Event::Closed { was_open: true, .. }, Event::Stopped]));
+    assert_matches!(pair.a.events[..], [.., Event::Closed { was_open: true, .. }, Event::Stopped]);
     assert_fails(pair.a.host.connect(0, &pair.address()), Denied, "shutting down");
 }
 

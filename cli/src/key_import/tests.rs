@@ -1,5 +1,7 @@
 //! The same key in every format, and keys that are no identity.
 
+use std::assert_matches;
+
 use pkcs8::SecretDocument;
 
 use super::*;
@@ -71,7 +73,7 @@ fn a_secp256k1_key_is_read_in_each_form_that_openssl_writes() {
     assert!(has_further_keys(sec1.repeat(2).as_bytes()));
 
     der[20] ^= 1;
-    assert!(matches!(peer(&der), Err(Refusal::Damaged(_))));
+    assert_matches!(peer(&der), Err(Refusal::Damaged(_)));
 }
 
 #[test]
@@ -100,9 +102,9 @@ fn what_is_no_private_key_is_told_apart() {
         include_bytes!("../../tests/keys/ed25519.encrypted.der"),
         include_bytes!("../../tests/keys/secp256k1.encrypted.pem"),
     ] {
-        assert!(matches!(peer(encrypted), Err(Refusal::Encrypted(_))));
+        assert_matches!(peer(encrypted), Err(Refusal::Encrypted(_)));
     }
-    assert!(matches!(peer(include_bytes!("../../tests/keys/ed25519.p12")), Err(Refusal::Convertible(_))));
+    assert_matches!(peer(include_bytes!("../../tests/keys/ed25519.p12")), Err(Refusal::Convertible(_)));
     let unmarked = Vec::from_iter(SEED.encode_utf16().flat_map(u16::to_le_bytes));
     assert!(peer(&unmarked).unwrap_err().hint().contains("UTF-16 without a byte-order mark"));
     let public = [&[8, 1, 0x12, 32][..], &[1; 32]].concat();
@@ -116,8 +118,9 @@ fn what_is_no_private_key_is_told_apart() {
     }
     let pem = include_str!("../../tests/keys/ed25519.pkcs8.pem");
     for damaged in [&pem[..60], &pem.replace("MC4", "MC5"), &"ab".repeat(64)] {
-        assert!(
-            matches!(peer(damaged.as_bytes()), Err(Refusal::Damaged(_))),
+        assert_matches!(
+            peer(damaged.as_bytes()),
+            Err(Refusal::Damaged(_)),
             "{damaged}: {:?}",
             peer(damaged.as_bytes())
         );

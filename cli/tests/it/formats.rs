@@ -1,6 +1,6 @@
 //! Files that releases have stored. The samples in `tests/formats` never change; a new format gets a new one.
 
-use std::{fs, num::NonZeroU32, time::Duration};
+use std::{assert_matches, fs, num::NonZeroU32, time::Duration};
 
 use septa_core::{SwarmKey, group::Key};
 use septa_sim::{
@@ -190,17 +190,15 @@ fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
         PathFault::SlowLink(8000),
     ];
     assert_eq!(faults[..7], paths.map(|how| Fault::Path { host: NonZeroU32::MIN, how }));
-    assert!(
-        matches!(
-            faults[7..],
-            [
-                Fault::Aimed { kind: FaultKind::Partition, after: 0, points: Some(_), .. },
-                Fault::Aimed { kind: FaultKind::Pause, after: 4, points: Some(_), .. },
-                Fault::Aimed { kind: FaultKind::Crash, after: 5, points: Some(_), .. },
-                Fault::FailPoint { percent: 30, .. },
-                Fault::Lockstep { .. },
-            ]
-        ),
+    assert_matches!(
+        faults[7..],
+        [
+            Fault::Aimed { kind: FaultKind::Partition, after: 0, points: Some(_), .. },
+            Fault::Aimed { kind: FaultKind::Pause, after: 4, points: Some(_), .. },
+            Fault::Aimed { kind: FaultKind::Crash, after: 5, points: Some(_), .. },
+            Fault::FailPoint { percent: 30, .. },
+            Fault::Lockstep { .. },
+        ],
         "{faults:?}"
     );
 
@@ -217,16 +215,14 @@ fn a_plan_with_the_faults_of_b887abe3_is_read_whole_and_played() {
     assert_eq!(plan.to_string(), text);
 
     let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
-    assert!(
-        matches!(
-            faults[..],
-            [
-                Fault::Kill { host: NonZeroU32::MIN, .. },
-                Fault::Terminate { host: NonZeroU32::MIN, .. },
-                Fault::Aimed { kind: FaultKind::Kill, after: 4, points: None, .. },
-                Fault::Aimed { kind: FaultKind::Terminate, after: 5, points: Some(_), .. },
-            ]
-        ),
+    assert_matches!(
+        faults[..],
+        [
+            Fault::Kill { host: NonZeroU32::MIN, .. },
+            Fault::Terminate { host: NonZeroU32::MIN, .. },
+            Fault::Aimed { kind: FaultKind::Kill, after: 4, points: None, .. },
+            Fault::Aimed { kind: FaultKind::Terminate, after: 5, points: Some(_), .. },
+        ],
         "{faults:?}"
     );
 
@@ -243,7 +239,10 @@ fn a_plan_with_the_faults_of_3a0235d9_is_read_whole_and_played() {
     assert_eq!(plan.to_string(), text);
 
     let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
-    std::assert_matches!(faults[..], [Fault::Sleep { host: NonZeroU32::MIN, .. }, Fault::Sleep { host, .. }] if host.get() == 3);
+    assert_matches!(
+        faults[..],
+        [Fault::Sleep { host: NonZeroU32::MIN, .. }, Fault::Sleep { host, .. }] if host.get() == 3
+    );
 
     let output = septa(&["sim", "--plan", &file]);
     assert!(output.status.success(), "{output:?}");

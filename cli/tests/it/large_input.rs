@@ -1,12 +1,12 @@
 //! Files that are endless, huge, or one long mistake.
 
-use std::fs;
+use std::{assert_matches, fs};
 
 use crate::support::{Folder, septa, stderr};
 
 fn error(args: &[&str]) -> String {
     let output = septa(args);
-    assert!(matches!(output.status.code(), Some(1 | 2)), "{args:?}: {}", output.status);
+    assert_matches!(output.status.code(), Some(1 | 2), "{args:?}: {}", output.status);
     stderr(&output)
 }
 

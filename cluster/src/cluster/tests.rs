@@ -1,7 +1,7 @@
 //! Clusters on hosts, as an embedder runs them.
 
 use alloc::{string::String, vec::Vec};
-use core::{iter::from_fn, time::Duration};
+use core::{assert_matches, iter::from_fn, time::Duration};
 
 use septa_core::{
     connection,
@@ -121,7 +121,7 @@ fn a_join_fails_once_no_seed_has_answered_for_a_minute() {
     assert_eq!(world.results(0), []);
     world.net.wait(2 * SECOND);
     let results = world.results(0);
-    assert!(matches!(&results[..], [Output::Joined(Err(problems))] if problems.len() == 1), "{results:?}");
+    assert_matches!(&results[..], [Output::Joined(Err(problems))] if problems.len() == 1, "{results:?}");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn hosts_save_their_state_and_share_topics() {
     }
     assert_eq!((store.objects().len(), world.results(1).pop()), (1, Some(Output::Topic(id))));
     let event = world.at(1).instance_mut().poll_topic(id);
-    assert!(matches!(event, Some(crate::TopicEvent::Message(it)) if it.from == peer(0) && it.value() == Some(7_u64)));
+    assert_matches!(event, Some(crate::TopicEvent::Message(it)) if it.from == peer(0) && it.value() == Some(7_u64));
 }
 
 #[test]

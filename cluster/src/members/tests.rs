@@ -1,7 +1,7 @@
 //! One instance, whose peers the test plays.
 
 use alloc::{format, string::String, vec, vec::Vec};
-use core::{iter::from_fn, time::Duration};
+use core::{assert_matches, iter::from_fn, time::Duration};
 
 use septa_core::{
     Instant, Multiaddr, Role,
@@ -234,7 +234,7 @@ fn a_reopened_stream_begins_with_a_hello() {
     let mut script = Script::new(&[], 1);
     script.sent(1);
     script.members.handle_reopened(script.now, Peer::new(1));
-    assert!(matches!(script.sent(1)[..], [Message::Hello(_), Message::Heartbeat(_)]));
+    assert_matches!(script.sent(1)[..], [Message::Hello(_), Message::Heartbeat(_)]);
 }
 
 #[test]

@@ -1,4 +1,5 @@
 use alloc::{format, string::String, vec, vec::Vec};
+use core::assert_matches;
 
 use proptest::prelude::*;
 use prost::Message as _;
@@ -143,7 +144,7 @@ fn addresses_are_kept_up_to_their_bound_and_more_are_not_sealed() {
     assert_eq!(seal(&vec![good.clone(); MAX_ADDRS]).unwrap().addrs().len(), MAX_ADDRS);
     assert_eq!(seal(&vec![good; MAX_ADDRS + 1]), Err(SealError::TooManyAddrs { count: MAX_ADDRS + 1 }));
     let long = addr(&format!("/dns4/{}/tcp/1", "a".repeat(200)));
-    assert!(matches!(seal(&vec![long; 64]), Err(SealError::Envelope(signed_envelope::SealError::TooLong { .. }))));
+    assert_matches!(seal(&vec![long; 64]), Err(SealError::Envelope(signed_envelope::SealError::TooLong { .. })));
 }
 
 #[test]

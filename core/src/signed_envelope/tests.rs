@@ -1,4 +1,5 @@
 use alloc::{vec, vec::Vec};
+use core::assert_matches;
 
 use proptest::prelude::*;
 use prost::Message as _;
@@ -150,7 +151,7 @@ fn an_envelope_has_at_most_8192_bytes_each_way() {
     assert_eq!(longest.len(), MAX_LEN);
     assert_eq!(open(&longest).map(|payload| payload.len()), Ok(MAX_LEN - overhead));
     assert_eq!(seal(MAX_LEN - overhead + 1), Err(SealError::TooLong { len: MAX_LEN + 1 }));
-    assert!(matches!(seal(1 << 20), Err(SealError::TooLong { .. })));
+    assert_matches!(seal(1 << 20), Err(SealError::TooLong { .. }));
 
     let padded = [&sealed()[..], &[0x20, 0].repeat(MAX_LEN)].concat();
     let fits = MAX_LEN - (MAX_LEN - sealed().len()) % 2;

@@ -1,6 +1,7 @@
 //! Channels of messages between nodes.
 
 use std::{
+    assert_matches,
     future::poll_fn,
     pin::{Pin, pin},
     sync::Arc,
@@ -202,11 +203,11 @@ pub async fn close_wakes_everybody(ends: &Ends) {
     assert!(waits(send.as_mut()).await && waits(ready.as_mut()).await && waits(receive.as_mut()).await);
     world.near.clone().close();
     let (sent, is_ready, received) = join3(send, ready, receive).await;
-    assert!(matches!(sent, Err(SendError::Closed { .. })), "{sent:?}");
-    assert!(matches!(is_ready, Err(SendError::Closed { .. })), "{is_ready:?}");
+    assert_matches!(sent, Err(SendError::Closed { .. }));
+    assert_matches!(is_ready, Err(SendError::Closed { .. }));
     assert_eq!(received, None);
     let again = world.near.try_send(peer, &message);
-    assert!(matches!(again, Err(TrySendError::Failed(SendError::Closed { .. }))), "{again:?}");
+    assert_matches!(again, Err(TrySendError::Failed(SendError::Closed { .. })));
     // The name is free again.
     ends.eventually(|| world.alice.channel(NAME).is_ok()).await;
     world.end().await;
@@ -223,7 +224,7 @@ pub async fn a_shutdown_ends_channels(ends: &Ends) {
     let [near_end, far_end] = [&world.alice, &world.bob].map(|node| node.shutdown_gracefully(MOMENT));
     let (sent, received, near_end, _) = join4(send, receive, near_end, far_end).await;
     assert_eq!(near_end.unwrap_err().undelivered[0].peer, Some(peer));
-    assert!(matches!(sent, Err(SendError::Closed { .. })), "{sent:?}");
+    assert_matches!(sent, Err(SendError::Closed { .. }));
     // At most the one message that was begun.
     assert!(received.len() <= 1 && received.iter().all(|news| matches!(news, Received::Lost { .. })), "{received:?}");
     world.end().await;

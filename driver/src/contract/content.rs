@@ -1,6 +1,6 @@
 //! Files and folders between nodes.
 
-use std::{fs, path::PathBuf, sync::Arc};
+use std::{assert_matches, fs, path::PathBuf, sync::Arc};
 
 use futures_util::future::{join, join_all, join3};
 use tempfile::TempDir;
@@ -80,7 +80,7 @@ pub async fn files_and_folders_are_saved_and_passed_on(ends: &Ends) {
 pub async fn saves_of_one_id_take_turns(ends: &Ends) {
     let (alice, bob, id) = pair(ends).await;
     let results = join_all(["a", "b", "a"].map(|path| bob.files.fetch(id).save(bob.at(path)))).await;
-    assert!(matches!(results[..], [Ok(_), Ok(_), Err(ContentError::Exists(_))]), "{results:?}");
+    assert_matches!(results[..], [Ok(_), Ok(_), Err(ContentError::Exists(_))], "{results:?}");
     bob.assert_has("a/build.tar");
     bob.assert_has("b/build.tar");
     join(alice.end(), bob.end()).await;
@@ -92,7 +92,7 @@ pub async fn a_cancelled_save_does_not_disturb_the_next(ends: &Ends) {
     for polls in 1.. {
         if let Some(result) = polled(polls, bob.files.fetch(id).save(bob.at("in"))).await {
             // The previous call may have been dropped during its rename.
-            assert!(matches!(result, Ok(_) | Err(ContentError::Exists(_))), "{result:?}");
+            assert_matches!(result, Ok(_) | Err(ContentError::Exists(_)));
             break;
         }
     }
@@ -107,7 +107,7 @@ pub async fn a_shutdown_ends_every_call_and_unlocks_the_store(ends: &Ends) {
     let calls = join3(fetch, alice.files.copies(id, 1), alice.files.lost(id));
     let ((fetched, copied, lost), ()) = join(calls, alice.end()).await;
     for result in [fetched.map(drop), copied, lost, alice.files.add(alice.at("out")).await.map(drop)] {
-        assert!(matches!(result, Err(ContentError::Closed)), "{result:?}");
+        assert_matches!(result, Err(ContentError::Closed));
     }
     bob.files.shutdown().await;
     assert!(Content::open(&bob.node, alice.at("store")).await.unwrap().has(id));

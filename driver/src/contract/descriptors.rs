@@ -1,7 +1,7 @@
 //! Behavior when the process runs out of file descriptors.
 
 use std::{
-    env, fs, iter,
+    assert_matches, env, fs, iter,
     process::{Command, Stdio},
 };
 
@@ -51,13 +51,13 @@ async fn run_out(ends: &Ends) {
     assert!(!files.is_empty());
     exchange(&near, b"without another descriptor").await;
     let failed = world.alice.connect(&listener.local_addr(), world.bobs_id()).await.unwrap_err();
-    assert!(matches!(failed, ConnectError::Io { .. }), "{failed}");
+    assert_matches!(failed, ConnectError::Io { .. }, "{failed}");
 
     // One for the dialer, none for the listener.
     drop(files.pop());
     let accepting = async {
         let failed = listener.accept().await.unwrap_err();
-        assert!(matches!(failed, AcceptError::Io { .. }), "{failed}");
+        assert_matches!(failed, AcceptError::Io { .. }, "{failed}");
         exchange(&near, b"while another one waits").await;
         drop(files);
         loop {

@@ -1,6 +1,6 @@
 //! Listeners that stop and restart.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use septa_core::connection::{CloseReason, codes};
 
@@ -22,7 +22,7 @@ pub async fn a_listener_that_comes_back_is_reached_again(ends: &Ends) {
         before.bob.shutdown(LONG).await;
         assert_eq!(near.closed().await, CloseReason::Remote { code: codes::connection::SHUTDOWN });
         let gone = before.alice.connect(&addr, before.bobs_id()).await.unwrap_err();
-        assert!(matches!(gone, ConnectError::Io { .. } | ConnectError::Upgrade { .. }), "{gone}");
+        assert_matches!(gone, ConnectError::Io { .. } | ConnectError::Upgrade { .. }, "{gone}");
 
         let after = World::new(ends);
         match after.bob.listen(&addr).await {

@@ -1,6 +1,6 @@
 //! Packages for a team.
 
-use std::{fs, sync::Arc};
+use std::{assert_matches, fs, sync::Arc};
 
 use futures_util::future::{join_all, join5};
 use septa_core::PeerId;
@@ -94,7 +94,7 @@ pub async fn a_mirror_serves_a_team_whose_publishers_have_left(ends: &Ends) {
     };
     let ((alice, at_alice), (bob, at_bob)) = (join(1).await, join(2).await);
     let refused = bob.publish(&at_bob, "tool@1.0.0", "early").await;
-    assert!(matches!(refused, Err(RegistryError::Refused(PublishError::NotAdmitted(_)))), "{refused:?}");
+    assert_matches!(refused, Err(RegistryError::Refused(PublishError::NotAdmitted(_))));
 
     at_alice.admit("bob".parse().unwrap(), at_bob.key()).await.unwrap();
     let json = alice.publish(&at_alice, "json@0.3.1", "a library").await.unwrap();
@@ -118,15 +118,15 @@ pub async fn the_catalogue_outlasts_a_shutdown_that_wakes_every_caller(ends: &En
     let team = alice.follow(false).await;
     let tool = alice.publish(&team, "tool@1.0.0", "first").await.unwrap();
     team.shutdown().await;
-    assert!(matches!(alice.publish(&team, "tool@2.0.0", "").await, Err(RegistryError::Closed)));
+    assert_matches!(alice.publish(&team, "tool@2.0.0", "").await, Err(RegistryError::Closed));
 
     let (team, stored) = (alice.follow(true).await, alice.files.stored_bytes());
     let refused = alice.publish(&team, "tool@1.0.0", "second").await;
-    assert!(matches!(refused, Err(RegistryError::Refused(PublishError::VersionTaken(_)))), "{refused:?}");
+    assert_matches!(refused, Err(RegistryError::Refused(PublishError::VersionTaken(_))));
     assert_eq!(alice.publish(&team, "tool@1.0.0", "first").await.unwrap(), tool);
     assert_eq!(alice.files.stored_bytes(), stored);
 
     let ended =
         join5(team.next(), team.next_notice(), team.synced(), team.wait_for_copies(&tool, 1), alice.end()).await;
-    assert!(matches!(ended, (None, None, Err(RegistryError::Closed), Err(RegistryError::Closed), ())), "{ended:?}");
+    assert_matches!(ended, (None, None, Err(RegistryError::Closed), Err(RegistryError::Closed), ()));
 }

@@ -1,6 +1,6 @@
 //! Requests and their responses between nodes, in both modes.
 
-use std::{collections::BTreeMap, pin::pin};
+use std::{assert_matches, collections::BTreeMap, pin::pin};
 
 use bytes::Bytes;
 use futures_util::future::{Either, join, join3, select};
@@ -120,7 +120,7 @@ pub async fn close_wakes_who_asks_and_who_answers(ends: &Ends) {
         assert_eq!(asked, Err(RequestError::Closed { protocol: world.near.protocol().clone() }));
         assert!(next.is_none());
         let refused = world.far.request(alice, b"?", LONG).await;
-        assert!(matches!(refused, Err(RequestError::Unsupported { .. })), "{refused:?}");
+        assert_matches!(refused, Err(RequestError::Unsupported { .. }));
         world.end().await;
     }
 }

@@ -1,6 +1,7 @@
 //! Meshes and their topics.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -207,7 +208,7 @@ pub async fn the_end_of_a_mesh_reports_a_message_without_a_verdict(ends: &Ends) 
     bob.mesh.shutdown().await;
     assert_eq!(topic.next().await, None);
     let event = events.next().await;
-    assert!(matches!(event, Some(Event::Unread { peer, .. }) if peer == alice.node.peer_id()), "{event:?}");
+    assert_matches!(event, Some(Event::Unread { peer, .. }) if peer == alice.node.peer_id());
     end(&[alice, bob]).await;
 }
 

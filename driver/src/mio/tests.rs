@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "other threads are the subject")]
 
 use std::{
-    io,
+    assert_matches, io,
     net::{SocketAddr, TcpListener, UdpSocket},
     sync::{
         Arc,
@@ -123,7 +123,7 @@ fn a_taken_port_is_an_error_unless_only_quic_has_to_wait_for_it() {
     assert!(frame(&mut host, &mut sockets).iter().any(is_reported));
 
     let again = sockets.bind(&mut host, taken.local_addr().unwrap());
-    assert!(matches!(again, Err(ListenError::Io { kind: io::ErrorKind::AddrInUse, .. })), "{again:?}");
+    assert_matches!(again, Err(ListenError::Io { kind: io::ErrorKind::AddrInUse, .. }));
 
     drop(taken);
     wait_for(&mut host, &mut sockets, |_, event| {

@@ -1,6 +1,6 @@
 //! Errors say what the operating system has said, and who has done what.
 
-use std::{future::poll_fn, io, sync::Arc, time::Duration};
+use std::{assert_matches, future::poll_fn, io, sync::Arc, time::Duration};
 
 use futures_util::future::join;
 use septa_core::{
@@ -52,7 +52,7 @@ fn connecting_and_listening_keep_the_cause_of_the_system() {
         );
         fail(&faults.connects, io::Error::other("the proxy said no"));
         let error = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap_err();
-        assert!(matches!(error, ConnectError::System { .. }), "{error:?}");
+        assert_matches!(error, ConnectError::System { .. });
         assert_eq!(error.to_string(), "cannot connect to 10.0.0.2:4001: the proxy said no");
 
         let name: Multiaddr = "/dns4/nosuch.test/tcp/4001".parse().unwrap();
@@ -93,7 +93,7 @@ fn a_node_tells_of_each_address_what_the_system_said() {
         fail(&faults.connects, io::ErrorKind::PermissionDenied.into());
         let error = node.connect_to(&addr).await.unwrap_err();
         let ReachError::Failed { attempts, .. } = &error else { panic!("{error}") };
-        assert!(matches!(attempts[0].why, DialFailure::System { .. }), "{error}");
+        assert_matches!(attempts[0].why, DialFailure::System { .. }, "{error}");
         assert!(error.to_string().contains("permission denied (a firewall"), "{error}");
         node.remove_peer(bob).unwrap();
         let name: Multiaddr = format!("/dns4/nosuch.test/tcp/4001/p2p/{bob}").parse().unwrap();
@@ -138,7 +138,7 @@ fn a_listener_that_is_broken_pauses_whatever_it_says() {
         (0..=4096).for_each(|_| fail(&faults.accepts, io::ErrorKind::InvalidInput.into()));
         let listener = carol.listen(&addr).await.unwrap();
         let error = listener.accept().await.unwrap_err();
-        assert!(matches!(error, AcceptError::Io { kind: io::ErrorKind::InvalidInput, .. }), "{error}");
+        assert_matches!(error, AcceptError::Io { kind: io::ErrorKind::InvalidInput, .. }, "{error}");
         carol.shutdown(Duration::from_secs(1)).await;
     });
     world.end();
@@ -219,7 +219,7 @@ fn a_peer_without_our_handshake_is_refused_within_some_round_trips() {
                     Err(OpenStreamError::ConnectionLost(reason)) => Err(ReadError::ConnectionLost(reason)),
                     Err(error) => panic!("{error}"),
                 };
-                assert!(matches!(answer, Err(ReadError::ConnectionLost(_) | ReadError::Refused(_))), "{answer:?}");
+                assert_matches!(answer, Err(ReadError::ConnectionLost(_) | ReadError::Refused(_)));
                 assert_eq!(far.ready().await, Err(unsupported.clone()));
             }
             let took = world.simulation.now().saturating_duration_since(before);

@@ -1,6 +1,6 @@
 //! The end of connections and of endpoints.
 
-use std::{io, time::Duration};
+use std::{assert_matches, io, time::Duration};
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
 use septa_core::ExpectedPeer;
@@ -98,7 +98,7 @@ fn shutdown_ends_every_task_and_every_method_says_so() {
             assert_eq!(waiting.unwrap_err(), AcceptError::ShutDown);
             assert_eq!(world.bob.stats().live_tasks, 0);
             assert_eq!(far.closed().await, CloseReason::Local);
-            assert!(matches!(near.closed().await, CloseReason::Remote { code: 0x1006 }));
+            assert_matches!(near.closed().await, CloseReason::Remote { code: 0x1006 });
             assert_eq!(listener.accept().await.unwrap_err(), AcceptError::ShutDown);
             assert_eq!(world.bob.listen(&world.bob_addr()).await.unwrap_err(), ListenError::ShutDown);
             let dialed = world.bob.connect(&world.bob_addr(), ExpectedPeer::Any).await;

@@ -1,8 +1,11 @@
 //! Connecting, accepting, and whom to trust.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    assert_matches,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use futures_util::future::join;
@@ -43,8 +46,8 @@ fn a_wrong_peer_is_refused_by_both_ends() {
             ConnectError::Upgrade { reason, .. } => reason,
             other => panic!("{other}"),
         };
-        assert!(matches!(*reason, CloseReason::Protocol(_)), "{reason}");
-        assert!(matches!(accepted.unwrap_err(), AcceptError::Upgrade { .. }));
+        assert_matches!(*reason, CloseReason::Protocol(_), "{reason}");
+        assert_matches!(accepted.unwrap_err(), AcceptError::Upgrade { .. });
         world.end();
     }
 }
@@ -58,7 +61,7 @@ fn an_address_without_a_peer_needs_a_decision() {
     let named = addr.with_peer(world.bob.peer_id()).unwrap();
     assert_eq!(expected_peer(&named), Ok(ExpectedPeer::Exactly(world.bob.peer_id())));
     let other = world.run(world.alice.connect(&named, ExpectedPeer::Exactly(world.alice.peer_id())));
-    assert!(matches!(other, Err(ConnectError::OtherPeer { .. })));
+    assert_matches!(other, Err(ConnectError::OtherPeer { .. }));
 }
 
 #[test]
@@ -73,10 +76,10 @@ fn names_are_resolved_and_their_addresses_tried_in_turn() {
         assert_eq!(connection.peer_id(), world.bob.peer_id());
         let unknown: Multiaddr = "/dns4/nowhere.example/tcp/1".parse().unwrap();
         let error = world.alice.connect(&unknown, ExpectedPeer::Any).await.unwrap_err();
-        assert!(matches!(error, ConnectError::Resolve { .. }), "{error}");
+        assert_matches!(error, ConnectError::Resolve { .. }, "{error}");
         let v6_only: Multiaddr = "/dns6/bob.example/tcp/4001".parse().unwrap();
         let error = world.alice.connect(&v6_only, ExpectedPeer::Any).await.unwrap_err();
-        assert!(matches!(error, ConnectError::Resolve { .. }), "{error}");
+        assert_matches!(error, ConnectError::Resolve { .. }, "{error}");
     });
     world.end();
 }
@@ -97,7 +100,7 @@ fn a_listener_that_says_nothing_costs_the_connect_timeout() {
     world.run(async {
         let _silent = world.bob.runtime().listen((world.simulation.ip(2), 4001).into()).await.unwrap();
         let error = world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap_err();
-        assert!(matches!(error, ConnectError::Timeout { .. } | ConnectError::Upgrade { .. }), "{error}");
+        assert_matches!(error, ConnectError::Timeout { .. } | ConnectError::Upgrade { .. }, "{error}");
     });
     assert_eq!(world.simulation.now().as_nanos(), 10_000_000_000);
     world.end();
@@ -113,10 +116,10 @@ fn listening_fails_at_once_where_it_cannot_work() {
         let taken = world.bob.listen(&listener.local_addr()).await.unwrap_err();
         assert!(taken.to_string().contains("address in use"), "{taken}");
         let elsewhere = world.bob.listen(&"/ip4/10.0.0.1/tcp/1".parse().unwrap()).await.unwrap_err();
-        assert!(matches!(elsewhere, ListenError::Io { .. }), "{elsewhere}");
+        assert_matches!(elsewhere, ListenError::Io { .. }, "{elsewhere}");
         for unsuitable in ["/ip4/127.0.0.1/udp/1/quic", "/dns/example.com/tcp/1", "/memory/1"] {
             let error = world.bob.listen(&unsuitable.parse().unwrap()).await.unwrap_err();
-            assert!(matches!(error, ListenError::Unsupported { .. }), "{unsuitable}: {error}");
+            assert_matches!(error, ListenError::Unsupported { .. }, "{unsuitable}: {error}");
         }
         drop(listener);
         world.simulation.sleep(std::time::Duration::from_secs(1)).await;

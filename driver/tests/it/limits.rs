@@ -1,6 +1,6 @@
 //! Every bound, at it and one past it.
 
-use std::{io, time::Duration};
+use std::{assert_matches, io, time::Duration};
 
 use futures_util::future::{join, join_all};
 use septa_core::ExpectedPeer;
@@ -92,7 +92,7 @@ fn silent_dialers_hold_up_handshakes_no_longer_than_their_deadline() {
         assert_eq!(world.simulation.now().as_nanos(), 10_000_000_000);
         let mut failed = 0;
         while let Err(error) = listener.accept().await {
-            assert!(matches!(error, AcceptError::Upgrade { .. }), "{error}");
+            assert_matches!(error, AcceptError::Upgrade { .. }, "{error}");
             failed += 1;
         }
         assert_eq!(failed, 2);
@@ -114,7 +114,7 @@ fn inbound_connections_beyond_the_limit_are_dropped_and_reported() {
         }
         assert!(world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.is_err());
         let error = listener.accept().await.unwrap_err();
-        assert!(matches!(error, AcceptError::TooManyConnections { limit: 2, .. }), "{error}");
+        assert_matches!(error, AcceptError::TooManyConnections { limit: 2, .. }, "{error}");
         assert_eq!(world.bob.stats().refused_connections, 1);
         // One that ends makes room.
         let gone = kept.remove(0);

@@ -1,6 +1,6 @@
 //! Machines of all three forms on nodes. The carrier's policy is tested in core.
 
-use std::{pin::pin, time::Duration};
+use std::{assert_matches, pin::pin, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -185,7 +185,7 @@ fn a_panic_ends_only_the_machine() {
         assert_eq!(alice.next().await, Some(Seen::Gone(world.peer(1))));
         world.nodes[0].connection(&world.peer(1)).unwrap().ping().await
     }));
-    assert!(matches!(outcome, Ok(Ok(_))));
+    assert_matches!(outcome, Ok(Ok(_)));
     assert_eq!(world.nodes[1].health().panicked_tasks, 1);
 }
 
@@ -198,7 +198,7 @@ fn every_dial_has_an_outcome_when_the_events_of_the_node_overflow() {
         let wishes = |peer| [Wish::Learn { peer, addr: world.addr(1), source: None }, Wish::Connect(peer)];
         alice.with(|probe, _| probe.wishes.extend(peers.clone().flat_map(wishes)));
         for _ in peers {
-            assert!(matches!(alice.next().await, Some(Seen::DialFailed { .. })));
+            assert_matches!(alice.next().await, Some(Seen::DialFailed { .. }));
         }
     });
     world.end();

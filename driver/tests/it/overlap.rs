@@ -3,6 +3,7 @@
 mod backlog;
 
 use std::{
+    assert_matches,
     collections::BTreeSet,
     iter,
     ops::Range,
@@ -410,7 +411,7 @@ fn a_channel_leads_to_the_next_process_and_still_takes_the_messages_of_the_old_o
             world.wait(SECOND / 2);
             for channel in [&at_server, &at_new] {
                 let received = channel.recv().now_or_never().flatten();
-                assert!(matches!(&received, Some(Received::Message { body, .. }) if body[0] == number), "{received:?}");
+                assert_matches!(&received, Some(Received::Message { body, .. }) if body[0] == number);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Registries in virtual time: meshes, groups, the DHT, mirrors and failing disks.
 
-use std::{fs, path::PathBuf, sync::Arc, time::Duration};
+use std::{assert_matches, fs, path::PathBuf, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future};
 use septa_core::testing::identity;
@@ -78,10 +78,10 @@ fn a_node_follows_64_registries_and_keeps_them_apart() {
         for (number, (_, followed)) in pairs.iter().enumerate() {
             assert_eq!(followed.name(), format!("bob{number}").parse().ok());
         }
-        assert!(matches!(follow(&bob, 99).await, Err(RegistryError::TooMany)));
+        assert_matches!(follow(&bob, 99).await, Err(RegistryError::TooMany));
         pairs.pop();
         wait(&bob, 1).await;
-        assert!(matches!(follow(&bob, 100).await, Err(RegistryError::AlreadyFollowed)));
+        assert_matches!(follow(&bob, 100).await, Err(RegistryError::AlreadyFollowed));
         assert!(follow(&bob, 99).await.is_ok());
     });
 }
@@ -102,12 +102,12 @@ fn a_closed_registry_tells_strangers_nothing() {
             wait(&other, 5).await;
             assert_eq!(view.search("").len(), hits);
         }
-        assert!(matches!(team.next_notice().await, Some(Notice::Refused(..))));
+        assert_matches!(team.next_notice().await, Some(Notice::Refused(..)));
 
         let careless = closed(5, 7).await;
         let _open = Mesh::builder(&careless.node).build().unwrap();
         let result = Registry::follow(&careless.node, &careless.files, team.owner()).await;
-        assert!(matches!(result, Err(RegistryError::OtherGroup)));
+        assert_matches!(result, Err(RegistryError::OtherGroup));
     });
 }
 
@@ -205,7 +205,7 @@ fn a_mirror_reports_a_missing_release_once_and_keeps_trying() {
         mirror.end().await;
         let notices = future::join_all([(); 4].map(|()| view.next_notice())).await;
         use Notice::{Mirrored, NotMirrored};
-        assert!(matches!(notices[..], [Some(NotMirrored(..)), Some(NotMirrored(..)), Some(Mirrored(_)), None]));
+        assert_matches!(notices[..], [Some(NotMirrored(..)), Some(NotMirrored(..)), Some(Mirrored(_)), None]);
     });
 }
 
@@ -222,7 +222,7 @@ fn a_small_mirror_keeps_the_latest_releases_across_a_restart() {
             wait(&mirror, 1).await;
             ids.push(release.id);
         }
-        assert!(matches!(view.next_notice().await, Some(Notice::MirrorFull)));
+        assert_matches!(view.next_notice().await, Some(Notice::MirrorFull));
         view.shutdown().await;
         let _view = mirror.follow(true).await;
         wait(&mirror, 30).await;
@@ -236,11 +236,11 @@ fn a_failed_save_is_reported_and_repeated_and_a_damaged_file_is_named() {
         let alice = place(host, 1).await;
         let team = alice.follow(false).await;
         fs::create_dir(owners_file(&alice, "index.new")).unwrap();
-        assert!(matches!(alice.publish(&team, "tool@1.0.0", "").await, Err(RegistryError::Io { .. })));
-        assert!(matches!(team.next_notice().await, Some(Notice::NotSaved(_))));
+        assert_matches!(alice.publish(&team, "tool@1.0.0", "").await, Err(RegistryError::Io { .. }));
+        assert_matches!(team.next_notice().await, Some(Notice::NotSaved(_)));
         wait(&alice, 60).await;
         fs::remove_dir(owners_file(&alice, "index.new")).unwrap();
-        assert!(matches!(team.next_notice().await, Some(Notice::Saved)));
+        assert_matches!(team.next_notice().await, Some(Notice::Saved));
         team.shutdown().await;
 
         fs::write(owners_file(&alice, "index.new"), "left by a crash").unwrap();

@@ -1,7 +1,7 @@
 //! Streams as the application sees them.
 
 use std::{
-    io,
+    assert_matches, io,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -159,7 +159,7 @@ fn an_unsupported_protocol_is_refused() {
             let unknown = septa_core::ProtocolId::from_static("/test/unknown/1");
             let error = near.open_stream(&[OTHER, unknown]).await.unwrap_err();
             assert_eq!(error, OpenStreamError::Refused(RefuseReason::Unsupported));
-            assert!(matches!(near.open_stream(&[]).await, Err(OpenStreamError::InvalidProposals(_))));
+            assert_matches!(near.open_stream(&[]).await, Err(OpenStreamError::InvalidProposals(_)));
         });
         world.end();
     }

@@ -2,7 +2,7 @@
 //!
 //! This is a program of its own, because a fail point changes the plans of every test that is linked with it.
 
-use std::{collections::BTreeSet, env, process::Command, time::Duration};
+use std::{assert_matches, collections::BTreeSet, env, process::Command, time::Duration};
 
 use septa::{
     always, fail_point,
@@ -266,7 +266,7 @@ fn a_client_that_needs_every_replica_is_found() {
     });
     let (why, faults) = smallest(&test);
     assert!(why.contains("after all hosts but ["), "{why}");
-    assert!(matches!(&faults[..], [fault] if fault.starts_with("stay-isolated")), "{faults:?}");
+    assert_matches!(&faults[..], [fault] if fault.starts_with("stay-isolated"), "{faults:?}");
 }
 
 #[test]

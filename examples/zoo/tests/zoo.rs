@@ -1,6 +1,6 @@
 //! The standard faults find every bug of the zoo, and none in the fixed twins.
 
-use std::env;
+use std::{assert_matches, env};
 
 use septa::sim::{Failure, Plan, Scenario, plan_of, play};
 use zoo::Exhibit;
@@ -30,7 +30,7 @@ fn is_found(Exhibit { buggy, promise, .. }: &Exhibit) {
     let failure = Failure::shrink(buggy, outcome);
     println!("{failure}");
     assert_eq!(failure.smallest.result.unwrap_err().cause(), *promise);
-    assert!(matches!(failure.smallest.plan.faults.len(), 1..=3));
+    assert_matches!(failure.smallest.plan.faults.len(), 1..=3);
 }
 
 macro_rules! test_each {

@@ -1,6 +1,6 @@
 //! The chats in Rust, C and Python, each with a `septa chat` that it can reach only through a `septa relay`.
 
-use std::{path::Path, process::Stdio};
+use std::{assert_matches, path::Path, process::Stdio};
 
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines},
@@ -97,7 +97,7 @@ async fn talks(example: &Command) {
     let last = example.say("last");
     tokio::join!(async { drop(last.await) }, chat.hear("last"));
     let status = timeout(ANSWER, example.child.wait()).await;
-    assert!(matches!(status, Ok(Ok(status)) if status.success()), "{}: {status:?}", example.name);
+    assert_matches!(status, Ok(Ok(status)) if status.success(), "{}: {status:?}", example.name);
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! In a private swarm, the example `ipns` keeps the names that Kubo publishes.
 
 mod kubo {
-    use std::{fs, path::PathBuf, process::Stdio};
+    use std::{assert_matches, fs, path::PathBuf, process::Stdio};
 
     use septa_core::{PeerId, SwarmKey};
     use septa_driver::{
@@ -87,7 +87,7 @@ mod kubo {
             publisher.stop().await;
 
             let rollback = dht.put_to(dht_key(&name), old, &server, 1).await;
-            assert!(matches!(rollback, Err(Error::ValueRefused | Error::Superseded)), "{rollback:?}");
+            assert_matches!(rollback, Err(Error::ValueRefused | Error::Superseded));
             let forgery = dht.put_to(dht_key(&member.peer_id().to_string()), new, &server, 1).await;
             assert_eq!(forgery, Err(Error::ValueRefused));
 

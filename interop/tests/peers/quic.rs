@@ -69,6 +69,8 @@ async fn a_wrong_peer_is_named(program: Program) {
 }
 
 mod kubo {
+    use std::assert_matches;
+
     use futures::future::try_join_all;
     use septa_core::{Multiaddr, connection::Security};
     use septa_driver::{
@@ -99,7 +101,7 @@ mod kubo {
             kubo.line(&["swarm", "connect", &addr]).await;
             tokio::time::sleep(idle_time()).await;
             for connection in [dialed, listener.connection(&to_kubo.peer_id().unwrap()).unwrap()] {
-                assert!(matches!(connection.security(), Some(Security::Quic(_))));
+                assert_matches!(connection.security(), Some(Security::Quic(_)));
                 try_join_all((0..3).map(|_| connection.ping())).await.unwrap();
                 assert!(connection.identify().await.unwrap().info.agent_version.unwrap().contains("kubo"));
             }

@@ -1,6 +1,6 @@
 //! rust-libp2p's request-response with its `cbor` and `json` codecs, whose messages have no length prefix.
 
-use std::{collections::VecDeque, fmt::Debug, pin::pin, slice, str::FromStr};
+use std::{assert_matches, collections::VecDeque, fmt::Debug, pin::pin, slice, str::FromStr};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -89,8 +89,8 @@ async fn exchanges_ask_and_answer() {
 
     let ask = async |len: usize| requests.request(peer, len.to_string().as_bytes(), ANSWER).await;
     assert!(ask(MAX_LEN).await.unwrap() == text(MAX_LEN));
-    assert!(matches!(ask(0).await, Err(RequestError::Lost { .. })));
-    assert!(matches!(ask(MAX_LEN + 1).await, Err(RequestError::Violation { .. })));
+    assert_matches!(ask(0).await, Err(RequestError::Lost { .. }));
+    assert_matches!(ask(MAX_LEN + 1).await, Err(RequestError::Violation { .. }));
 }
 
 /// A request, and with more padding its response. Each end uses its own types for the peer and the address.

@@ -1,5 +1,7 @@
 //! The node for libp2p's interop suite, in both roles, with the variables that the suite sets.
 
+use std::assert_matches;
+
 use tokio::process::Command;
 
 use crate::{
@@ -43,7 +45,7 @@ async fn each_combination_reports_its_latency() {
             let [yaml, log] = [dialer.stdout, dialer.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
             assert!(dialer.status.success() && log.contains(secured), "{addr}: {log}");
             let times: Vec<f64> = yaml.split_whitespace().filter_map(|word| word.parse().ok()).collect();
-            assert!(matches!(times[..], [total, ping] if total > ping && ping > 0.0), "{yaml}");
+            assert_matches!(times[..], [total, ping] if total > ping && ping > 0.0, "{yaml}");
             let form = yaml.replace(char::is_numeric, "");
             assert_eq!(form, "latency:\n  handshake_plus_one_rtt: .\n  ping_rtt: .\n  unit: ms\n");
             assert_eq!(listener.try_wait().unwrap(), None);

@@ -1,5 +1,7 @@
 //! Connections that are closed right behind 16 MiB.
 
+use std::assert_matches;
+
 use futures::{AsyncReadExt, AsyncWriteExt as _};
 use septa_core::{Role, connection::codes};
 use septa_driver::CloseReason;
@@ -61,7 +63,7 @@ async fn their_last_bytes_arrive_before_they_close(role: Role) {
     assert!(received == sent, "{} bytes arrived, or they changed; then {end:?}", received.len());
     assert_eq!(end, Ok(()));
     let reason = within(pair.connection.closed()).await;
-    assert!(matches!(reason, CloseReason::Remote { code: 0 } | CloseReason::Eof), "{reason:?}");
+    assert_matches!(reason, CloseReason::Remote { code: 0 } | CloseReason::Eof);
 }
 
 as_dialer_and_as_listener! {

@@ -1,5 +1,7 @@
 //! A node that proves another identity than the expected one is refused.
 
+use std::assert_matches;
+
 use septa_core::{ExpectedPeer, connection::ProtocolError, noise};
 use septa_driver::{AcceptError, CloseReason, ConnectError, expected_peer};
 use septa_interop::{Event, RustPeer, RustPeerError, WAIT};
@@ -44,7 +46,7 @@ async fn they_refuse_us_if_we_are_not_the_expected_peer() {
         Err(AcceptError::Upgrade { reason, .. }) => *reason,
         Err(other) => panic!("{other}"),
     };
-    assert!(matches!(reason, CloseReason::Eof | CloseReason::Io | CloseReason::Remote { code: 0 }), "{reason:?}");
+    assert_matches!(reason, CloseReason::Eof | CloseReason::Io | CloseReason::Remote { code: 0 });
 
     let (dialed, accepted) = tokio::join!(rust.dial(addr, Some(rust_id(septa.peer_id()))), listener.accept());
     dialed.unwrap();

@@ -4,7 +4,10 @@
 //! simulated. All cases wait at the same time, in one test: libtest runs as many tests at once as there are
 //! processors, and eight waits one after another would be most of the suite.
 
-use std::time::{Duration, Instant};
+use std::{
+    assert_matches,
+    time::{Duration, Instant},
+};
 
 use futures::{AsyncReadExt as _, AsyncWriteExt as _};
 use septa_core::Role;
@@ -64,7 +67,7 @@ async fn a_default_peer_without_a_stream_closes_normally(role: Role) {
     let started = Instant::now();
     let pair = Pair::with(role, RustPeerConfig::default()).await;
     let reason = tokio::time::timeout(WAIT, pair.connection.closed()).await.expect("the peer closes");
-    assert!(matches!(reason, CloseReason::Eof | CloseReason::Remote { code: 0 }), "{role:?}: {reason:?}");
+    assert_matches!(reason, CloseReason::Eof | CloseReason::Remote { code: 0 }, "{role:?}: {reason:?}");
     assert!(started.elapsed() > Duration::from_secs(8), "{role:?}: closed after {:?}", started.elapsed());
     let cause = pair.rust.wait_for(WAIT, |event| match event {
         Event::ConnectionClosed { cause, .. } => Some(cause.clone()),

@@ -1,6 +1,6 @@
 //! A node that keeps rust-libp2p as its peer: lost and found, taken for somebody else, banned, and doubly connected.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use septa_core::{
     Identity, PeerId, Role, Seed,
@@ -125,9 +125,9 @@ async fn a_peer_that_dialed_us_uses_both_directions_until_it_is_banned() {
         rust.wait_for_nth(WAIT, 1, closed).await.unwrap();
     }
     let denied = within(events.next()).await;
-    assert!(matches!(denied, Some(Event::Denied { reason: DenyReason::Banned, .. })), "{denied:?}");
+    assert_matches!(denied, Some(Event::Denied { reason: DenyReason::Banned, .. }));
     assert!(node.connection(&peer).is_none());
-let _ = node.shutdown_gracefully(WAIT).await;
+    let _ = node.shutdown_gracefully(WAIT).await;
 }
 
 /// rust-libp2p never closes one of two connections. The side with the larger peer id is to choose, so the node does at

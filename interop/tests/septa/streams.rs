@@ -1,5 +1,7 @@
 //! Streams: echoes, many at once, half-close, reset and refusal.
 
+use std::assert_matches;
+
 use futures::{
     AsyncReadExt as _, AsyncWriteExt as _,
     future::{join_all, try_join_all},
@@ -192,7 +194,7 @@ async fn they_take_the_second_proposal_if_they_do_not_know_the_first(role: Role)
 async fn we_refuse_an_unknown_protocol_and_stay(role: Role) {
     let pair = Pair::new(role).await;
     let error = pair.rust.open_stream(pair.septa_peer(), UNKNOWN).await.unwrap_err();
-    assert!(matches!(&error, RustPeerError::UnsupportedProtocol(name) if *name == UNKNOWN), "{error}");
+    assert_matches!(&error, RustPeerError::UnsupportedProtocol(name) if *name == UNKNOWN, "{error}");
     pair.assert_works().await;
 }
 

@@ -1,4 +1,5 @@
 use alloc::{format, string::String, vec, vec::Vec};
+use core::assert_matches;
 
 use proptest::prelude::*;
 
@@ -36,7 +37,7 @@ fn dangerous_paths_are_refused_and_ordinary_ones_are_not() {
     let deceiving = ["a\0", "a\n", "\x1b[2J", "\u{9b}", "a\u{202e}gpj.exe"];
     let reserved = ["NUL", "a/con.tar.gz", "aux .c", "Com1", "lpt²", "CONIN$", "a.", "a /b", ".. ", "a?"];
     for path in [&escaping[..], &deceiving, &reserved].concat() {
-        assert!(matches!(listing([path]), Err(ListingError::Path(..))), "{path:?}");
+        assert_matches!(listing([path]), Err(ListingError::Path(..)), "{path:?}");
     }
     listing([".git/HEAD", "..a", "a b/ü.txt", "写真/1.jpg", "console", "com10", "com", "x.nul", "-rf", "~"]).unwrap();
 }
@@ -45,7 +46,7 @@ fn dangerous_paths_are_refused_and_ordinary_ones_are_not() {
 fn a_name_has_one_spelling_and_one_type() {
     for [a, b] in [["a", "a"], ["a", "A"], ["a/x", "A/y"], ["a", "a/b"], ["A", "a/b"], ["ς", "σ"], ["k", "\u{212a}"]]
     {
-        assert!(matches!(listing([a, "a.b", "B", b]), Err(ListingError::Collision(..))), "{a} {b}");
+        assert_matches!(listing([a, "a.b", "B", b]), Err(ListingError::Collision(..)), "{a} {b}");
     }
     listing(["a/x", "b/X", "a.b", "ab"]).unwrap();
 }

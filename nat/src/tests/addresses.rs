@@ -1,7 +1,7 @@
 //! The announced addresses, without AutoNAT servers.
 
 use alloc::{vec, vec::Vec};
-use core::net::SocketAddr;
+use core::{assert_matches, net::SocketAddr};
 
 use septa_core::{
     Instant,
@@ -112,7 +112,7 @@ fn the_reachability_waits_2_seconds_for_the_first_observation() {
     node.pass(TICK);
     assert_eq!(node.nat.reachability(), Some(Reachability::Unknown));
     node.identify(&Remote::dialed(1).seeing(OUTSIDE));
-    assert!(matches!(node.nat.reachability(), Some(Reachability::BehindNat { reason: Reason::NotListening, .. })));
+    assert_matches!(node.nat.reachability(), Some(Reachability::BehindNat { reason: Reason::NotListening, .. }));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_nat_is_symmetric_while_two_observers_see_different_ports_for_one_local_port
     }
     assert!(!node.nat.is_symmetric());
     node.connect(&Remote::dialed(6).seeing(addr("9.9.9.9:5")));
-    assert!(matches!(node.nat.reachability(), Some(Reachability::BehindNat { symmetric: true, .. })));
+    assert_matches!(node.nat.reachability(), Some(Reachability::BehindNat { symmetric: true, .. }));
     node.disconnect(6);
     assert!(!node.nat.is_symmetric());
 }

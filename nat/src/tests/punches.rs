@@ -1,7 +1,7 @@
 //! Hole punching, at both ends of a circuit.
 
 use alloc::{vec, vec::Vec};
-use core::{net::SocketAddr, time::Duration};
+use core::{assert_matches, net::SocketAddr, time::Duration};
 
 use septa_core::{
     Role,
@@ -211,7 +211,7 @@ fn the_listeners_port_is_tried_before_the_spare_one_if_the_nat_keeps_ports() {
             let stream = only(node.take_opened());
             assert_eq!(sent(&node, stream), Message::Connect(named));
             node.send(stream, Message::Connect(vec![public_addr(FAR)]).encode());
-            assert!(matches!(only(node.take_commands()), Wish::Punch(punch) if punch.port == port));
+            assert_matches!(only(node.take_commands()), Wish::Punch(punch) if punch.port == port);
             node.pass(WINDOW);
         }
     }
@@ -240,9 +240,7 @@ fn a_peer_makes_the_node_dial_8_addresses_over_all_tries() {
 
     let mut node = relayed(Role::Dialer, Scope::Global);
     node.ask(FAR, DCUTR, Message::Connect((1..=9).map(public_addr).collect()).encode());
-    assert!(
-        matches!(only(node.take_commands()), Wish::Punch(punch) if punch.addrs == addrs(&[1, 2, 3, 4, 5, 6, 7, 8]))
-    );
+    assert_matches!(only(node.take_commands()), Wish::Punch(punch) if punch.addrs == addrs(&[1, 2, 3, 4, 5, 6, 7, 8]));
 }
 
 #[test]

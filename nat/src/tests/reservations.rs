@@ -1,7 +1,7 @@
 //! The reservations that a client holds.
 
 use alloc::{boxed::Box, vec, vec::Vec};
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 
 use septa_core::{
     Multiaddr,
@@ -115,7 +115,7 @@ fn a_reservation_whose_renewal_is_refused_stands_until_it_expires() {
     assert_eq!((&node.announced.public, &node.events), (&vec![circuit_addr(1)], &vec![]));
     node.pass(TICK);
     assert_eq!(node.announced.public, []);
-    assert!(matches!(only(node.take_events()), Event::RelayFailing(..)));
+    assert_matches!(only(node.take_events()), Event::RelayFailing(..));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `Node::bind` and `Node::keep`, between machines.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use septa_core::{
     Identity,
@@ -54,8 +54,8 @@ fn a_taken_udp_port_is_reported_unless_the_node_has_no_quic() {
         };
         assert_eq!(failed, has_quic.then_some(Transport::Quic));
 
-        assert!(matches!(simulation.block_on(node.bind("7")).unwrap(), Err(ListenError::Io { .. })));
-        assert!(matches!(simulation.block_on(node.bind("host:8")).unwrap(), Err(ListenError::Address(_))));
+        assert_matches!(simulation.block_on(node.bind("7")).unwrap(), Err(ListenError::Io { .. }));
+        assert_matches!(simulation.block_on(node.bind("host:8")).unwrap(), Err(ListenError::Address(_)));
         assert_eq!(node.listen_addrs().len(), 1);
     }
 }

@@ -1,6 +1,7 @@
 //! The disks of hosts, and their faults.
 
 use std::{
+    assert_matches,
     collections::BTreeSet,
     io::{self, ErrorKind},
     net::SocketAddr,
@@ -202,7 +203,7 @@ fn content_needs_the_disk_once_it_is_used_and_locks_its_store() {
         let error = Content::builder(&other).open().await.unwrap_err();
         assert!(error.to_string().contains("ContentBuilder::disk"), "{error}");
         let open = || Content::builder(&other).store("/store").disk(&disk).open();
-        assert!(matches!(open().await, Err(ContentError::InUse(_))));
+        assert_matches!(open().await, Err(ContentError::InUse(_)));
         first.shutdown().await;
         drop(open().await.unwrap());
     };

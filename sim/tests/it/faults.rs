@@ -1,6 +1,6 @@
 //! Network faults: their effect on sockets, when they count, and when they end.
 
-use std::{future::poll_fn, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{assert_matches, future::poll_fn, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_driver::runtime::{Acceptor, Runtime, Socket};
 use septa_sim::{
@@ -171,7 +171,7 @@ fn a_dial_that_is_dropped_leaves_nothing_behind() {
         drop(dial);
         let acceptor = &mut world.acceptor;
         let accepted = world.simulation.block_on(poll_fn(|cx| acceptor.poll_accept(cx)));
-        assert!(matches!(accepted, Err(Stalled::Deadlock { .. })), "nobody comes");
+        assert_matches!(accepted, Err(Stalled::Deadlock { .. }), "nobody comes");
         // No task wakes for it either.
         assert_eq!(world.millis(), if latency == 0 { 100 } else { 1 });
         assert_eq!(world.simulation.stats().connections, 0);

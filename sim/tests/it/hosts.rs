@@ -1,6 +1,7 @@
 //! Crashes, restarts, clock faults and torn stores.
 
 use std::{
+    assert_matches,
     future::{pending, poll_fn},
     io,
     net::SocketAddr,
@@ -414,7 +415,7 @@ fn invariants_are_looked_at_whatever_ends_a_call() {
     let simulation = Simulation::new(1);
     simulation.add_invariant("never so", 1_000_000, |_| Err("it is so".to_owned()));
     let stalled = simulation.block_on(pending::<()>());
-    assert!(matches!(stalled, Err(Stalled::Broken(_))), "{stalled:?}");
+    assert_matches!(stalled, Err(Stalled::Broken(_)));
     simulation.set_max_steps(3);
     simulation.spawn(
         "busy",
@@ -424,7 +425,7 @@ fn invariants_are_looked_at_whatever_ends_a_call() {
         }),
     );
     let stalled = simulation.block_on(pending::<()>());
-    assert!(matches!(stalled, Err(Stalled::Broken(_))), "{stalled:?}");
+    assert_matches!(stalled, Err(Stalled::Broken(_)));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The simulator itself: time, order, TCP and its faults.
 
 use std::{
+    assert_matches,
     future::poll_fn,
     io,
     net::SocketAddr,
@@ -220,7 +221,7 @@ fn a_cut_network_is_silent_until_it_heals() {
     simulation.cut_network();
     simulation.spawn("writer", async move { write_all(&mut near, b"late").await.unwrap() });
     let stalled = simulation.block_on(read_all(&mut far));
-    assert!(matches!(stalled, Err(Stalled::Deadlock { .. })), "{stalled:?}");
+    assert_matches!(stalled, Err(Stalled::Deadlock { .. }));
     simulation.heal_network();
     assert_eq!(simulation.block_on(read_all(&mut far)).unwrap().unwrap(), b"late");
 }

@@ -1,5 +1,7 @@
 //! Which protocol and cipher two ends choose, and whom they refuse.
 
+use std::assert_matches;
+
 use septa_core::{
     connection::{DenyReason, Layer},
     noise::{KeyLog, TransportKeys},
@@ -51,7 +53,7 @@ fn a_listener_without_tls_or_with_a_key_log_refuses_it() {
         let mut pair = Ends { listener, ..ends() }.join();
         pair.run_until(|pair| pair.dialer.connection.is_closed());
         let reason = pair.dialer.connection.close_reason().unwrap();
-        assert!(matches!(reason, CloseReason::NothingInCommon(Layer::Security)), "{reason}");
+        assert_matches!(reason, CloseReason::NothingInCommon(Layer::Security), "{reason}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! A connection against a peer that uses rustls's own records throughout, and can be set up to lie.
 
 use std::{
+    assert_matches,
     io::{Read, Write},
     net::Ipv4Addr,
 };
@@ -172,7 +173,7 @@ fn without_yamux_in_alpn_the_muxer_is_negotiated_and_without_a_common_name_nothi
         assert!(oracle.ping(1));
     }
     let oracle = Oracle::new(Role::Listener, 9, true, |config| config.alpn_protocols = vec![b"h2".to_vec()]);
-    assert!(matches!(oracle.ours.close_reason(), Some(CloseReason::Protocol(ProtocolError::Tls(Error::Handshake(_))))));
+    assert_matches!(oracle.ours.close_reason(), Some(CloseReason::Protocol(ProtocolError::Tls(Error::Handshake(_)))));
 }
 
 /// Why we refuse a client that presents the certificates of these identities, and signs with the key of identity 2.

@@ -155,6 +155,8 @@ impl Roster {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const START: Instant = Instant::EPOCH;
@@ -187,14 +189,15 @@ mod tests {
     fn a_guest_keeps_a_name_for_the_last_lines_and_leaves_with_the_node() {
         let (mut roster, later) = (Roster::new(peer(0)), START.saturating_add(LAST_LINES));
         hear(&mut roster, START, 1, "guests a#11111111 b#22222222");
-        assert!(matches!(hear(&mut roster, START, 1, "guests c#11111111")[..], [Change::Renamed { .. }]));
+        assert_matches!(hear(&mut roster, START, 1, "guests c#11111111")[..], [Change::Renamed { .. }]);
         let texts = |roster: &Roster, signer| {
             ["<a#11111111> x", "<b#22222222> x", "<c#11111111> x"]
                 .map(|line| roster.attribute(peer(signer), line).1 == "x")
         };
         assert_eq!((texts(&roster, 1), texts(&roster, 2)), ([true; 3], [false; 3]));
-        assert!(
-            matches!(&roster.expire(later)[..], [(name, Change::Left)] if name.to_string().starts_with("b#22222222@"))
+        assert_matches!(
+            &roster.expire(later)[..],
+            [(name, Change::Left)] if name.to_string().starts_with("b#22222222@")
         );
         assert_eq!(texts(&roster, 1), [false, false, true]);
         hear(&mut roster, START, 1, "bye");

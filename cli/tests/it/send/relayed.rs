@@ -1,6 +1,6 @@
 //! Transfers whose sender is reached through a relay.
 
-use std::fs;
+use std::{assert_matches, fs};
 
 use super::ends::{End, Folders, LOOPBACK, MIB};
 use crate::support::{Reader, Running, command, relay::Relay, septa, stdout};
@@ -15,7 +15,7 @@ fn the_one_line_of_a_sender_with_a_relay_gets_the_files() {
     let mut sender = Running::start(command(&words).args(LOOPBACK).stdout(stdout).stderr(stderr));
     let pasted = lines.after("  septa recv ");
     let words: Vec<&str> = pasted.split(' ').collect();
-    assert!(matches!(words[..], [_code, address] if address.starts_with(&relay.circuit(""))), "{pasted}");
+    assert_matches!(words[..], [_code, address] if address.starts_with(&relay.circuit("")), "{pasted}");
 
     folders.recv(&words).succeeds();
     folders.assert_equal();

@@ -6,7 +6,7 @@ mod advice;
 mod limits;
 mod room;
 
-use std::{cell::Cell, fs, process::Command};
+use std::{assert_matches, cell::Cell, fs, process::Command};
 
 use crate::support::{
     Folder, HOME,
@@ -78,7 +78,7 @@ impl Hub {
     /// Returns the errors of a client that must fail.
     fn refuse(&self, client: Command) -> String {
         let mut client = Chat::run(client);
-        assert!(matches!(client.process.wait().code(), Some(1 | 255)));
+        assert_matches!(client.process.wait().code(), Some(1 | 255));
         client.stderr.rest()
     }
 

@@ -1,4 +1,5 @@
 use alloc::vec;
+use core::assert_matches;
 
 use super::*;
 use crate::{
@@ -22,7 +23,7 @@ fn the_largest_entry_is_stored_and_copied_and_a_larger_one_is_refused() {
     assert!(net.get(1, key) == value(&text));
 
     let refuses = |net: &mut Net, command, field| {
-        assert!(matches!(net.request(0, command), Err(Error::TooLong { what, .. }) if what == field));
+        assert_matches!(net.request(0, command), Err(Error::TooLong { what, .. }) if what == field);
     };
     let long = &vec![0; MAX_VALUE_LEN + 1];
     refuses(&mut net, Command::Put { key, tag: TAG, value: long }, "value");

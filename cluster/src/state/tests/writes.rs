@@ -1,3 +1,5 @@
+use core::assert_matches;
+
 use super::*;
 use crate::testing::fuzz::replicas::DATE;
 
@@ -54,7 +56,7 @@ fn a_wrong_clock_refuses_its_own_writes_and_takes_those_of_others() {
     net.clocks[2].set_wall(net.now, DATE + HOUR);
     net.round();
     for refused in [net.set(2, "k", b"wrong"), net.delete(2, "k"), net.clear(2, "b").map(drop)] {
-        assert!(matches!(refused, Err(Error::Clock(skew)) if skew.is_ahead && skew.offset == HOUR));
+        assert_matches!(refused, Err(Error::Clock(skew)) if skew.is_ahead && skew.offset == HOUR);
     }
     net.set(0, "k", b"right").unwrap();
     net.settle();

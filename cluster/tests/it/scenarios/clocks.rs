@@ -1,5 +1,7 @@
 //! Wall clocks that are wrong, or that jump.
 
+use std::assert_matches;
+
 use septa_cluster::{
     Problem,
     cache::{self, Command, Outcome},
@@ -15,11 +17,11 @@ fn a_clock_that_is_an_hour_off_refuses_only_its_own_writes() {
             net.form(2);
             net.start_with(|spec| spec.clock_offset = offset);
             net.settle();
-            assert!(matches!(net[2].problems()[..], [Problem::Clock(skew)] if skew.is_ahead == (offset > 0)));
+            assert_matches!(net[2].problems()[..], [Problem::Clock(skew)] if skew.is_ahead == (offset > 0));
             let refusal = net.call(2, |instance, now| instance.set_state(now, "flag", b"wrong"));
-            assert!(matches!(refusal, Err(state::Error::Clock(_))));
+            assert_matches!(refusal, Err(state::Error::Clock(_)));
             let refusal = net.execute(2, Command::Put { key: b"sku", tag: TAG, value: b"wrong" });
-            assert!(matches!(refusal, Outcome::Failed(cache::Error::Clock(_))));
+            assert_matches!(refusal, Outcome::Failed(cache::Error::Clock(_)));
 
             let key = net.key_of([2, 1]);
             net.bucket.ttl = 60 * SECOND;

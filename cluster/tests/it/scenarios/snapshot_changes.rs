@@ -1,6 +1,6 @@
 //! A state that is so large that members save only its changes.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::{assert_matches, sync::atomic::Ordering::Relaxed};
 
 use septa_cluster::{Problem, testing::MemoryStore};
 
@@ -93,7 +93,7 @@ fn changes_without_their_base_give_no_ready_member() {
     let new = net.start();
     net.run(20 * SECOND);
     let problems = net[new].problems();
-    assert!(matches!(&problems[..], [Problem::SnapshotStore { cause }] if cause.contains("rest.snapshot")), "{net}");
+    assert_matches!(&problems[..], [Problem::SnapshotStore { cause }] if cause.contains("rest.snapshot"), "{net}");
     assert!(!net[new].is_ready());
 
     let (_, changes) = store.objects().pop_first().unwrap();

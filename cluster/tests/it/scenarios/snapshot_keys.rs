@@ -1,5 +1,7 @@
 //! Clusters with one name and different keys at one store, and changes of the key.
 
+use std::assert_matches;
+
 use septa_cluster::{Problem, testing::MemoryStore};
 use septa_core::group::{Group, Key};
 
@@ -84,7 +86,7 @@ fn the_state_outlasts_a_new_key_at_a_full_stop() {
             net.form(2);
             net.assert_state("flag", Some("on"));
             let problems = |net: &Network| Vec::from_iter(net.running().into_iter().flat_map(|it| net[it].problems()));
-            assert!(matches!(problems(net)[..], [Problem::SnapshotOfOtherKey { .. }, ..]), "{net}");
+            assert_matches!(problems(net)[..], [Problem::SnapshotOfOtherKey { .. }, ..], "{net}");
 
             assert!(flush(net, net.running()[0]));
             store.objects().retain(|name, _| !of_old_key.contains_key(name));

@@ -29,7 +29,7 @@
 //! assert!(!inboxes.poll_read(&key, &mut io)?.wants_input, "the channel is full");
 //!
 //! assert!(io.has_messages);
-//! assert!(matches!(inboxes.recv(&mut io), Some(Delivery::Message { message, .. }) if message.body == "hello"));
+//! std::assert_matches!(inboxes.recv(&mut io), Some(Delivery::Message { message, .. }) if message.body == "hello");
 //! assert_eq!(io.to_read, [7], "there is room again");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -1,6 +1,7 @@
 //! The sending half: accepting messages, emitting them, and losing them with a stream.
 
 use alloc::{vec, vec::Vec};
+use core::assert_matches;
 
 use bytes::Bytes;
 
@@ -90,7 +91,7 @@ fn a_message_that_is_too_long_frees_the_place_of_its_sender() {
     let (mut first, mut second) = (None, None);
     assert_eq!(outbox.enter(&mut first, b"a"), Err(PushError::Full));
     assert_eq!(outbox.enter(&mut second, b"b"), Err(PushError::Full));
-    assert!(matches!(outbox.enter(&mut first, &[0; 301]), Err(PushError::TooLong(_))));
+    assert_matches!(outbox.enter(&mut first, &[0; 301]), Err(PushError::TooLong(_)));
     outbox.transmitted(5);
     assert_eq!((first, outbox.next_to_wake()), (None, second));
 }

@@ -1,5 +1,7 @@
 //! Every way in which a connection ends.
 
+use core::assert_matches;
+
 use super::*;
 use crate::{protocol::ping, testing::RawPeer};
 
@@ -194,7 +196,7 @@ fn a_close_before_the_connection_is_open_ends_it_at_once() {
         assert_eq!(pair.listener.connection.close_reason(), Some(&CloseReason::Local));
         run_to_the_end(&mut pair);
         let reason = pair.dialer.connection.close_reason().cloned().unwrap();
-        assert!(matches!(reason, CloseReason::Eof | CloseReason::DeniedByRemote), "{steps}: {reason:?}");
+        assert_matches!(reason, CloseReason::Eof | CloseReason::DeniedByRemote, "{steps}: {reason:?}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Transports that end without a goodbye: who has ended them, and what is lost with them.
 
-use core::task::Poll;
+use core::{assert_matches, task::Poll};
 
 use super::*;
 use crate::{
@@ -150,5 +150,5 @@ fn a_measurement_fails_to_open_if_the_connection_is_lost_during_negotiation() {
 
     connection.handle_io_error(pair.now);
     let result = measurement.poll(connection, pair.now);
-    assert!(matches!(result, Poll::Ready(Err(Failure::Open(OpenError::ConnectionLost(_))))), "{result:?}");
+    assert_matches!(result, Poll::Ready(Err(Failure::Open(OpenError::ConnectionLost(_)))));
 }

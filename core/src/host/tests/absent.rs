@@ -1,7 +1,7 @@
 //! Whether requests and `open` wait for a peer that is away.
 
 use alloc::vec::Vec;
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 
 use super::delivery::SECOND;
 use crate::{
@@ -310,7 +310,7 @@ fn a_disconnect_ends_the_calls_that_need_a_known_peer() {
         let call = world.call(None, TIMEOUT);
         assert_eq!(world.outcome(call, SECOND), None);
         world.net.hosts[0].node_mut().disconnect(world.net.now, peer(1));
-        assert!(matches!(world.outcome(call, SECOND), Some(Err(_))), "{kind:?}");
+        assert_matches!(world.outcome(call, SECOND), Some(Err(_)), "{kind:?}");
     }
 }
 

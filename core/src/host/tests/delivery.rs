@@ -1,7 +1,7 @@
 //! What a channel accepts arrives once and in order, or its sender is told.
 
 use alloc::{vec, vec::Vec};
-use core::{iter::from_fn, ops::Range, task::Poll, time::Duration};
+use core::{assert_matches, iter::from_fn, ops::Range, task::Poll, time::Duration};
 
 use crate::{
     channel::{self, Channel, ChannelOptions, Received},
@@ -354,7 +354,7 @@ fn a_message_that_is_too_long_for_the_peer_is_handed_back_and_not_repeated() {
         pair.send(1..2, 100);
         assert_eq!(pair.take_for(2, 9), [1]);
         assert_eq!(reports(&mut pair.net), [(1, Cause::Rejected, false)]);
-        assert!(matches!(pair.returned()[..], [(0, _)]));
+        assert_matches!(pair.returned()[..], [(0, _)]);
     }
 }
 

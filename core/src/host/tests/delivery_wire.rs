@@ -1,7 +1,7 @@
 //! A channel against peers that are written from docs/reference/wire.md: honest, older and lying ones.
 
 use alloc::{sync::Arc, vec, vec::Vec};
-use core::{iter::from_fn, task::Poll};
+use core::{assert_matches, iter::from_fn, task::Poll};
 
 use super::delivery::{SECOND, cut, dialed, open, reports};
 use crate::{
@@ -176,5 +176,5 @@ fn a_break_without_acknowledgements_is_reported_as_a_possible_loss() {
     cut(net);
     net.wait(SECOND);
     assert_eq!(reports(net), [(1, Cause::Broken, false)]);
-    assert!(matches!(net.hosts[0][channel].recv(), Some(Received::Lost { .. })));
+    assert_matches!(net.hosts[0][channel].recv(), Some(Received::Lost { .. }));
 }

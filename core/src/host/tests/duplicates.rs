@@ -1,7 +1,7 @@
 //! Requests and channels on a connection that only one end has retired, and the notice that leads to a retirement.
 
 use alloc::{sync::Arc, vec::Vec};
-use core::{iter::from_fn, slice, time::Duration};
+use core::{assert_matches, iter::from_fn, slice, time::Duration};
 
 use super::sockets::connected;
 use crate::{
@@ -35,7 +35,7 @@ fn a_shared_stream_keeps_a_retiring_connection_only_while_a_request_is_unanswere
         net.wait(70 * SECOND);
         net.hosts[1][server].respond(request.id, "done").unwrap();
         net.wait(SECOND);
-        assert!(matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. })));
+        assert_matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. }));
     }
 
     net.wait(15 * SECOND);
@@ -203,6 +203,6 @@ fn a_connection_without_stream_ids_is_replaced_and_finishes_its_calls() {
         let request = net.hosts[1][server].next_request().unwrap();
         net.hosts[1][server].respond(request.id, "done").unwrap();
         net.wait(SECOND);
-        assert!(matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. })));
+        assert_matches!(net.hosts[0].next_event(client), Some(Event::Response { result: Ok(_), .. }));
     }
 }

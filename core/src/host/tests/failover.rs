@@ -1,6 +1,7 @@
 //! A path that dies without a word is replaced, and a healthy one is left alone.
 
 use alloc::vec;
+use core::assert_matches;
 
 use super::delivery::{SECOND, dialed, open, reports};
 use crate::{
@@ -79,7 +80,7 @@ fn a_peer_that_is_heard_again_but_hears_nothing_does_not_delay_the_replacement_f
         net.hosts[1][listener].try_send(peer(0), vec![3]).unwrap();
         net.wait(SECOND);
     }
-    assert!(matches!(net.hosts[1][listener].recv(), Some(Received::Message { .. })));
+    assert_matches!(net.hosts[1][listener].recv(), Some(Received::Message { .. }));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Hosts with a bounded heap. The rig measures each call, and panics beyond the bound.
 
+use core::assert_matches;
 use std::{format, string::ToString, time::Duration, vec, vec::Vec};
 
 use crate::{
@@ -308,7 +309,7 @@ fn settings_that_cannot_work_are_refused_with_advice() {
 
     let config = connection::Config { handshake: HandshakeMode::APPLICATION, ..connection::Config::default() };
     let built = builder(1).max_heap(1024 * KIB).connection_config(config).build(now);
-    assert!(matches!(built, Err(BuildError::UnboundedSetting { .. })));
+    assert_matches!(built, Err(BuildError::UnboundedSetting { .. }));
 
     // An option that was set is kept, and needs its room. A machine that has stopped needs none.
     let mut host = builder(1).max_heap(96 * KIB).build(now).unwrap();
@@ -317,12 +318,12 @@ fn settings_that_cannot_work_are_refused_with_advice() {
         options.config.max_message_len = max_message_len;
         Channel::named(testing::identity(1).peer_id(), NAME, options).unwrap()
     };
-    assert!(matches!(host.run(now, channel(64 * KIB)), Err(AcceptError::HeapTooSmall { .. })));
+    assert_matches!(host.run(now, channel(64 * KIB)), Err(AcceptError::HeapTooSmall { .. }));
     for _ in 0..10 {
         let running = host.run(now, channel(4 * KIB)).unwrap();
         let peer = testing::identity(2).peer_id();
         host[running].try_send(peer, vec![0; 4 * KIB]).unwrap();
-        assert!(matches!(host[running].try_send(peer, "more"), Err(TrySendError::Full { .. })));
+        assert_matches!(host[running].try_send(peer, "more"), Err(TrySendError::Full { .. }));
         host.stop(now, running);
     }
 

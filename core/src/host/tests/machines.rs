@@ -1,5 +1,5 @@
 use alloc::vec::Vec;
-use core::{iter::from_fn, mem, time::Duration};
+use core::{assert_matches, iter::from_fn, mem, time::Duration};
 
 use super::{outputs, sockets::connected};
 use crate::{
@@ -52,7 +52,7 @@ fn machines_get_their_own_streams_and_the_application_the_others() {
     net.hosts[0].open(net.now, &peer(1), &[ECHO]).unwrap();
     net.wait(SECOND);
     assert_eq!((take(net, 1, first), take(net, 1, second)), ([message("first")].into(), [message("second")].into()));
-    assert!(matches!(net.events[1][..], [Event::Accepted { ref protocol, .. }] if *protocol == ECHO));
+    assert_matches!(net.events[1][..], [Event::Accepted { ref protocol, .. }] if *protocol == ECHO);
     let told = net.hosts[0].remote_info(net.hosts[0].connection_to(&peer(1)).unwrap()).unwrap();
     assert!([PROBE, OTHER, ECHO].iter().all(|protocol| told.info().protocols.contains(protocol)));
 }

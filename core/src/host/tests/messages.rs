@@ -1,7 +1,7 @@
 //! Channels and requests, as far as a host schedules them differently from the async driver.
 
 use alloc::{vec, vec::Vec};
-use core::{iter::from_fn, time::Duration};
+use core::{assert_matches, iter::from_fn, time::Duration};
 
 use bytes::Bytes;
 
@@ -59,7 +59,7 @@ fn a_channel_announces_messages_once_and_room_after_it_was_full() {
     let chat = channels(net, &ChannelOptions::default());
     let sent = fill(net, chat);
     events(net, 0, chat);
-    assert!(matches!(net.hosts[0][chat[0]].check_ready(peer(1)), Err(TrySendError::Full { .. })));
+    assert_matches!(net.hosts[0][chat[0]].check_ready(peer(1)), Err(TrySendError::Full { .. }));
     assert_eq!(events(net, 1, chat), [channel::Event::Readable]);
     assert_eq!(count_received(net, chat), sent);
     assert_eq!(events(net, 0, chat), [channel::Event::Ready(peer(1))]);
@@ -125,7 +125,7 @@ fn a_shutdown_sends_what_is_queued_and_closes_the_machines() {
     net.hosts[0].shutdown_gracefully(net.now, SECOND / 2);
     assert_eq!(count_received(net, chat), 2);
     let refused = net.hosts[0][chat[0]].try_send(peer(1), "late");
-    assert!(matches!(refused, Err(TrySendError::Failed(SendError::Closed { .. }))));
+    assert_matches!(refused, Err(TrySendError::Failed(SendError::Closed { .. })));
     let result = Err(RequestError::Closed { protocol: ASK });
     assert_eq!(events(net, 0, asking), [requests::Event::Response { id, result }, requests::Event::Closed]);
     let another = Channel::named(peer(0), "other", ChannelOptions::default()).unwrap();
@@ -188,7 +188,7 @@ fn a_stop_does_not_end_an_unprefixed_response_early() {
     net.hosts[1][asking[1]].respond(request.id, vec![7; 1 << 20]).unwrap();
     net.hosts[1].stop(net.now, asking[1]);
     net.wait(SECOND);
-    assert!(matches!(events(net, 0, asking)[..], [requests::Event::Response { id: of, result: Err(_) }] if of == id));
+    assert_matches!(events(net, 0, asking)[..], [requests::Event::Response { id: of, result: Err(_) }] if of == id);
 }
 
 #[test]
@@ -222,6 +222,6 @@ fn a_compressed_channel_repeats_a_message_that_was_cut_off() {
 
     net.cut((0, connection));
     net.wait(5 * SECOND);
-    assert!(matches!(net.hosts[1][chat[1]].recv(), Some(Received::Message { body, .. }) if body == incompressible));
+    assert_matches!(net.hosts[1][chat[1]].recv(), Some(Received::Message { body, .. }) if body == incompressible);
     assert_eq!(net.hosts[0][chat[0]].recv(), None);
 }

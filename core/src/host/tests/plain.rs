@@ -1,7 +1,7 @@
 //! The calls of a first program: the builder, `keep`, `write` and `read_available`.
 
 use alloc::{boxed::Box, format, sync::Arc, vec, vec::Vec};
-use core::{error::Error, mem, time::Duration};
+use core::{assert_matches, error::Error, mem, time::Duration};
 
 use crate::{
     Host, Instant, ProtocolId, Seed,
@@ -152,9 +152,9 @@ fn a_lost_connection_is_not_the_end_of_the_stream() {
     net.hosts[SERVER].handle_reset(net.now, stream.connection);
 
     let mut received = Vec::new();
-    assert!(matches!(net.hosts[SERVER].read_available(stream, &mut received), Err(ReadError::ConnectionLost(_))));
+    assert_matches!(net.hosts[SERVER].read_available(stream, &mut received), Err(ReadError::ConnectionLost(_)));
     assert_eq!(received, b"half");
-    assert!(matches!(net.hosts[SERVER].write(stream, "late"), Err(WriteError::ConnectionLost(_))));
+    assert_matches!(net.hosts[SERVER].write(stream, "late"), Err(WriteError::ConnectionLost(_)));
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn the_builder_checks_its_settings_and_restores_a_book() {
     let mut config = connection::Config::default();
     Arc::make_mut(&mut config.yamux).send_quota = 0;
     let built = builder(CLIENT).connection_config(config).build(net.now);
-    assert!(matches!(built, Err(BuildError::ConnectionConfig(_))));
+    assert_matches!(built, Err(BuildError::ConnectionConfig(_)));
 
     let wall = WallTime::from_secs(1_000_000);
     let snapshot = net.hosts[CLIENT].node().snapshot(net.now, wall);

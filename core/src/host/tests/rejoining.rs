@@ -1,5 +1,7 @@
 //! A peer connects from a new process while its old connection still looks open.
 
+use core::assert_matches;
+
 use super::delivery::{SECOND, open};
 use crate::{
     ProtocolId,
@@ -54,7 +56,7 @@ fn new_messages_go_to_the_new_process() {
             net.hosts[server][sender].try_send(peer(client), "after").unwrap();
             net.wait(SECOND / 4);
             let received = net.hosts[RESTARTED][new].recv();
-            assert!(matches!(&received, Some(Received::Message { body, .. }) if body == "after"), "{received:?}");
+            assert_matches!(&received, Some(Received::Message { body, .. }) if body == "after");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What a shutdown or a disconnect does with the output of machines.
 
 use alloc::{vec, vec::Vec};
-use core::{iter::from_fn, time::Duration};
+use core::{assert_matches, iter::from_fn, time::Duration};
 
 use super::sockets::connected;
 use crate::{
@@ -107,7 +107,7 @@ fn the_response_of_an_exchange_outlasts_a_shutdown_or_a_disconnect() {
         net.wait(5 * SECOND);
         while net.hosts[1].next_event(far).is_some() {}
         net.wait(2 * SECOND);
-        assert!(matches!(net.hosts[1].next_event(far), Some(Seen::Answer(1, Ok(_)))), "disconnects: {disconnects}");
+        assert_matches!(net.hosts[1].next_event(far), Some(Seen::Answer(1, Ok(_))), "disconnects: {disconnects}");
         assert_eq!(losses(&net), []);
     }
 }

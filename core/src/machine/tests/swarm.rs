@@ -1,7 +1,7 @@
 //! The message-level harness.
 
 use alloc::{vec, vec::Vec};
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 
 use super::world::{SECOND, message, probes};
 use crate::{
@@ -33,7 +33,7 @@ fn a_courier_dials_and_times_out() {
         swarm.machine_mut(0).send(now, peer_id(to), addr(to), "x".into()).unwrap();
         swarm.run(Courier::TIMEOUT);
         let receipt = events(swarm, 0);
-        assert!(matches!(receipt[..], [Receipt::Delivered(1..=4) | Receipt::Unreachable(5) | Receipt::TimedOut(6)]));
+        assert_matches!(receipt[..], [Receipt::Delivered(1..=4) | Receipt::Unreachable(5) | Receipt::TimedOut(6)]);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Every row of the multiaddr table.
 
+use core::assert_matches;
+
 use super::*;
 
 const ONION3: &str = "vww6ybal4bd7szmgncyruucpgfkqahzddi37ktceo3ah7ngmcopnpyyd";
@@ -57,7 +59,7 @@ fn every_protocol_is_read_and_written_in_both_forms() {
         assert_eq!(hex::encode(read.as_bytes()), bytes, "{text}");
         assert_eq!(read.to_string(), text);
         let parts: Vec<_> = read.protocols().collect();
-        assert!(matches!(parts[..], [part] if !matches!(part, Protocol::Unknown(_))), "{parts:?}");
+        assert_matches!(parts[..], [part] if !matches!(part, Protocol::Unknown(_)), "{parts:?}");
         assert_eq!(Multiaddr::from_bytes(read.as_bytes()), Ok(read.clone()));
         assert_eq!(Multiaddr::from_protocols(parts), Ok(read));
     }

@@ -4,7 +4,7 @@ mod model;
 mod restored;
 
 use alloc::{collections::BTreeMap, vec, vec::Vec};
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 
 use super::*;
 use crate::node::{KnownAddr, Provenance, Snapshot};
@@ -77,7 +77,7 @@ fn an_address_is_held_without_the_peer_and_never_for_another() {
         Err(BookError::OtherPeer { addr: full.clone(), other: peer(1) })
     );
     let only_peer = Multiaddr::from_protocols([crate::multiaddr::Protocol::P2p(peer(2))]).unwrap();
-    assert!(matches!(book.add_addr(peer(2), &only_peer, Provenance::Manual, at(0)), Err(BookError::NoAddr { .. })));
+    assert_matches!(book.add_addr(peer(2), &only_peer, Provenance::Manual, at(0)), Err(BookError::NoAddr { .. }));
     assert!(!book.contains(&peer(2)), "what is refused changes nothing");
     assert!(book.remove_addr(&peer(1), &full));
     assert!(!book.remove_addr(&peer(1), &full));

@@ -1,6 +1,7 @@
 //! The limits of reading and writing. `septa-driver` tests files of both versions, whole and damaged.
 
 use alloc::{format, string::String, vec::Vec};
+use core::assert_matches;
 
 use super::{
     headroom::{Headroom, PER_BYTE, STEP},
@@ -33,7 +34,7 @@ fn second() -> String {
 fn a_snapshot_is_read_whole_or_refused() {
     assert_eq!(Snapshot::from_json(second().as_bytes()), Ok(snapshot()));
     let damaged = second().replace("192.0.2.1", "192.0.2.1.5");
-    assert!(matches!(Snapshot::from_json(damaged.as_bytes()), Err(Error::Damaged(why)) if why.starts_with("line 3")));
+    assert_matches!(Snapshot::from_json(damaged.as_bytes()), Err(Error::Damaged(why)) if why.starts_with("line 3"));
     assert_eq!(read(damaged.as_bytes()).unwrap().snapshot.peers.len(), 2);
 }
 

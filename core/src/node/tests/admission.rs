@@ -1,6 +1,6 @@
 //! Who is let in.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::vec::Vec;
 
 use super::driver::{Driver, addr, endpoints, ordered, peer};
@@ -293,7 +293,7 @@ fn the_latest_state_of_every_peer_is_told_however_late_the_application_asks() {
     }
     let mut told = 0;
     while let Some(event) = node.poll_event() {
-        assert!(matches!(event, Event::State { state: PeerState::Connecting, .. }));
+        assert_matches!(event, Event::State { state: PeerState::Connecting, .. });
         told += 1;
     }
     assert_eq!((told, node.lost_events()), (MAX_EVENTS + 1000, 0));

@@ -1,6 +1,6 @@
 //! Who is kept out, and what happens to it.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{collections::BTreeSet, vec::Vec};
 
 use super::driver::{Driver, addr, endpoints, ordered, peer};
@@ -45,7 +45,7 @@ fn a_banned_peer_is_cut_off_kept_out_and_not_dialed_until_the_ban_is_over() {
     assert_eq!(refused(&mut driver, 1, other), Some(DenyReason::Banned));
     driver.take_events();
     assert_eq!(driver.sleep(), Some(HOUR));
-    assert!(matches!(driver.take_events().as_slice(), [Event::Unbanned { .. }, Event::State { .. }]));
+    assert_matches!(driver.take_events().as_slice(), [Event::Unbanned { .. }, Event::State { .. }]);
     assert_eq!(driver.node.state(&other), PeerState::Connecting, "it is still wanted");
     assert_eq!(refused(&mut driver, 1, other), None);
 }
@@ -97,7 +97,7 @@ fn a_ban_in_any_state_ends_every_effort() {
         assert_eq!(has_timer, state == "cooldown", "{state}: a ban for ever needs no timer");
         match driver.node.state(&other) {
             PeerState::Cooldown => assert_eq!(state, "cooldown"),
-            found => assert!(matches!(found, PeerState::Disconnected | PeerState::Draining), "{state}: {found:?}"),
+            found => assert_matches!(found, PeerState::Disconnected | PeerState::Draining, "{state}: {found:?}"),
         }
         assert!(driver.call(|node, now| node.unban(now, other.into())), "{state}");
         assert!(!driver.call(|node, now| node.unban(now, other.into())), "{state}");

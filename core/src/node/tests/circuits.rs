@@ -1,6 +1,6 @@
 //! Connections through relays: how they are dialed and admitted, and when a direct one replaces them.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{format, vec::Vec};
 
 use super::driver::{Driver, addr, ordered, peer};
@@ -107,7 +107,7 @@ fn a_newer_circuit_gives_way_to_a_direct_connection_that_answers() {
 fn a_circuit_replaces_a_direct_connection_that_is_silent() {
     for (mut driver, remote) in both_ends() {
         let (direct, relayed) = (driver.direct(1, remote), driver.relayed(circuit(), remote));
-        assert!(matches!(driver.take(direct), Some(ConnectionMessage::Query(Query::Probe(_)))));
+        assert_matches!(driver.take(direct), Some(ConnectionMessage::Query(Query::Probe(_))));
         driver.wait(Config::default().settle_timeout);
         assert_eq!((driver.take(direct), driver.take(relayed)), (Some(RETIRE), None));
         assert_eq!(driver.node.connection_to(&remote), Some(relayed));

@@ -1,6 +1,6 @@
 //! Whom a node dials, when, and when it stops.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{vec, vec::Vec};
 
 use super::driver::{Driver, addr, ordered, peer};
@@ -266,7 +266,7 @@ fn cancelling_ends_the_effort_and_its_connections_but_not_the_wish() {
     assert_eq!(driver.dials.len(), 1);
     driver.call(|node, now| node.cancel_reconnect(now, other));
     assert_eq!((driver.dials.len(), driver.node.poll_timeout()), (0, None));
-    assert!(matches!(driver.take(id), Some(ConnectionMessage::Close { .. })));
+    assert_matches!(driver.take(id), Some(ConnectionMessage::Close { .. }));
     driver.close(id, CloseReason::Local);
     assert_eq!(driver.node.state(&other), PeerState::Disconnected);
     // It is still wanted: an inbound connection that is lost brings the effort back.
@@ -489,7 +489,7 @@ fn delays_of_a_peer_that_cannot_work_or_that_nobody_knows_are_refused() {
     let (mut driver, other) = known(Intent::Dormant, &[1]);
     let never = Backoff { initial: Duration::ZERO, ..Backoff::default() };
     let refused = driver.call(|node, now| node.set_backoff(now, other, Some(never)));
-    assert!(matches!(refused, Err(SetBackoffError::Invalid(_))), "{refused:?}");
+    assert_matches!(refused, Err(SetBackoffError::Invalid(_)));
     let refused = driver.call(|node, now| node.set_backoff(now, peer(9), Some(Backoff::default())));
     assert_eq!(refused, Err(SetBackoffError::Book(crate::node::BookError::UnknownPeer)));
 }
@@ -506,7 +506,7 @@ fn a_connection_that_lets_somebody_else_through_is_closed_and_the_application_to
     assert_eq!(driver.node.state(&other), PeerState::Connecting);
     driver.take_events();
     driver.secure(dialed, peer(77));
-    assert!(matches!(driver.take(dialed), Some(ConnectionMessage::Close { .. })));
+    assert_matches!(driver.take(dialed), Some(ConnectionMessage::Close { .. }));
     let told = Event::State { peer: other, state: PeerState::Draining };
     assert!(driver.take_events().contains(&told));
 }

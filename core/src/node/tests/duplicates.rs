@@ -1,6 +1,6 @@
 //! Two nodes that dial each other at once: both must keep the same connection, whatever comes first.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{boxed::Box, collections::VecDeque, vec, vec::Vec};
 
 use super::driver::{Driver, addr, endpoints, ordered};
@@ -343,7 +343,7 @@ fn a_silent_connection_gives_way_to_a_new_one() {
     driver.open(old, small);
     let new = driver.incoming(1);
     driver.open(new, small);
-    assert!(matches!(driver.take(old), Some(ConnectionMessage::Query(Query::Probe(_)))));
+    assert_matches!(driver.take(old), Some(ConnectionMessage::Query(Query::Probe(_))));
     assert_eq!(driver.sleep(), Some(Duration::from_secs(1)));
     assert_eq!(driver.take(old), Some(ConnectionMessage::Retire { code: 0x1004 }));
     assert_eq!((driver.node.connection_to(&small), driver.take(new)), (Some(new), None));

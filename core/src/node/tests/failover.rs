@@ -1,5 +1,6 @@
 //! The dial beside a silent connection.
 
+use core::assert_matches;
 use std::{boxed::Box, time::Duration, vec::Vec};
 
 use super::driver::{Driver, addr, peer};
@@ -35,7 +36,7 @@ fn holding(silence: Silence) -> (Driver, ConnectionId, ConnectionId) {
 fn a_peer_that_had_paused_never_sees_a_second_connection() {
     let (mut driver, old, new) = holding(Silence::Unexplained);
     report(&mut driver, old, None);
-    assert!(matches!(driver.take(new), Some(ConnectionMessage::Close { .. })));
+    assert_matches!(driver.take(new), Some(ConnectionMessage::Close { .. }));
     assert_eq!((driver.take(old), driver.node.poll_timeout()), (None, None));
 }
 
@@ -47,7 +48,7 @@ fn the_old_connection_is_abandoned_unless_a_slow_line_explains_its_silence() {
         assert_eq!(driver.take(new), Some(ConnectionMessage::Admission(Ok(()))));
 
         driver.tell(new, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
-        assert!(matches!(driver.take(old), Some(ConnectionMessage::Retire { .. })));
+        assert_matches!(driver.take(old), Some(ConnectionMessage::Retire { .. }));
         assert_eq!(driver.node.connection_to(&peer(3)), Some(new));
 
         driver.sleep();

@@ -1,5 +1,6 @@
 use alloc::collections::BTreeMap;
 use core::{
+    assert_matches,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     time::Duration,
 };
@@ -69,7 +70,7 @@ fn a_refusal_of_either_limit_costs_nothing_of_the_other() {
     assert_eq!(limiter.check(at(0), one), Ok(()));
     assert_eq!(limiter.check(at(0), one), Ok(()));
     for _ in 0..10 {
-        assert!(matches!(limiter.check(at(0), one), Err(Limited::Prefix(_))));
+        assert_matches!(limiter.check(at(0), one), Err(Limited::Prefix(_)));
     }
     assert_eq!(limiter.check(at(0), two), Ok(()), "the refused connects took no overall token");
     for _ in 0..10 {

@@ -1,6 +1,6 @@
 //! Mistakes that networks like this one were seen to make. Each test fails on the mistake that it is named for.
 
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{boxed::Box, vec, vec::Vec};
 
 use super::driver::{Driver, addr, endpoints, ordered, peer};
@@ -177,7 +177,7 @@ fn a_connection_to_one_peer_cannot_speak_for_another() {
     let attempt = driver.only_dial();
     let id = driver.dialed(attempt).unwrap().id().unwrap();
     driver.secure(id, two);
-    assert!(matches!(driver.take(id), Some(ConnectionMessage::Close { .. })));
+    assert_matches!(driver.take(id), Some(ConnectionMessage::Close { .. }));
     driver.tell(id, NodeMessage::Opened { is_ready: true, is_shutting_down: false });
     assert_eq!((driver.node.state(&one), driver.node.state(&two)), (PeerState::Connecting, PeerState::Disconnected));
     driver.close(id, CloseReason::Local);

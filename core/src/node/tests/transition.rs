@@ -1,5 +1,6 @@
 //! The table of a peer's life: every cell, and what holds for all of them.
 
+use core::assert_matches;
 use std::{string::String, vec::Vec};
 
 use crate::node::{
@@ -112,7 +113,7 @@ fn a_peer_that_is_not_retried_is_dialed_only_on_command() {
     for (input, _) in TABLE {
         for state in states().filter(|state| !state.retries && state.dial_state != DialState::Waiting) {
             if let Cell::Next(DialState::Dialing, _) = step(state, input) {
-                assert!(matches!(input, Input::Connect | Input::Keep | Input::NewAddr), "{input:?} in {state:?}");
+                assert_matches!(input, Input::Connect | Input::Keep | Input::NewAddr, "{input:?} in {state:?}");
             }
         }
     }

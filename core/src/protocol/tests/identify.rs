@@ -1,4 +1,4 @@
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{format, string::String, vec, vec::Vec};
 
 use proptest::prelude::*;
@@ -171,7 +171,7 @@ fn messages_are_merged_lists_grow_and_the_last_single_value_wins() {
     };
     let stream = [prefixed(&first.encode_to_vec()), prefixed(&second.encode_to_vec())].concat();
     let received = receive(&stream).unwrap();
-    assert!(matches!(received.peer_record, ClaimedRecord::Unusable(_)), "one was seen");
+    assert_matches!(received.peer_record, ClaimedRecord::Unusable(_), "one was seen");
     let info = received.info;
     assert_eq!(info.public_key, Some(key(1)));
     assert_eq!(info.listen_addrs, [addr("/ip4/192.0.2.1/tcp/1"), addr("/ip4/192.0.2.1/tcp/2")]);
@@ -210,7 +210,7 @@ fn a_message_of_8192_bytes_is_read_and_a_longer_one_refused_from_its_length() {
     let longest = oracle(MAX_MESSAGE_LEN - 3).encode_to_vec();
     assert_eq!(longest.len(), MAX_MESSAGE_LEN);
     let received = receive(&prefixed(&longest)).unwrap();
-    assert!(matches!(received.peer_record, ClaimedRecord::Unusable(_)), "it was read whole");
+    assert_matches!(received.peer_record, ClaimedRecord::Unusable(_), "it was read whole");
 
     assert_eq!(dialer().handle_recv(&[0x81, 0x40]), Err(Error::MessageTooLong), "8193");
     assert_eq!(dialer().handle_recv(&[0xff; 20]), Err(Error::MessageTooLong));

@@ -1,4 +1,4 @@
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 use std::{vec, vec::Vec};
 
 use proptest::prelude::*;
@@ -67,7 +67,7 @@ fn a_record_of_somebody_else_or_with_a_wrong_signature_is_never_used() {
     assert_eq!(forged.peer_record, ClaimedRecord::Unusable(bad_signature));
 
     let junk = with_record(&[1, 2, 3]);
-    assert!(matches!(junk.peer_record, ClaimedRecord::Unusable(peer_record::Error::Envelope(_))));
+    assert_matches!(junk.peer_record, ClaimedRecord::Unusable(peer_record::Error::Envelope(_)));
     for received in [other, forged, junk] {
         assert_eq!(received.addrs(), example().listen_addrs, "the rest of the message counts");
         let mut remote = RemoteInfo::default();

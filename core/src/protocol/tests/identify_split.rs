@@ -1,5 +1,6 @@
 //! Identify data that exceeds one message, as other implementations read it.
 
+use core::assert_matches;
 use std::{format, vec, vec::Vec};
 
 use prost::Message as _;
@@ -116,7 +117,7 @@ fn what_peers_would_not_read_is_counted_and_an_error_where_all_is_to_be_said() {
     assert!(omitted.signed_peer_record && omitted.protocols == 0);
     assert_eq!(as_go_reads(&stream).protocols.len(), 1);
     let endless = Info { agent_version: Some("x".repeat(5000)), ..example() };
-    assert!(matches!(Listener::new(&endless), Err(EncodeError::TooLong { .. })));
+    assert_matches!(Listener::new(&endless), Err(EncodeError::TooLong { .. }));
 }
 
 #[test]

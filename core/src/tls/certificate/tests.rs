@@ -1,7 +1,7 @@
 //! The specification's certificates, our own, and forgeries that break one rule each.
 
 use alloc::{string::ToString, vec, vec::Vec};
-use core::time::Duration;
+use core::{assert_matches, time::Duration};
 
 use super::{der::*, *};
 use crate::{
@@ -156,7 +156,7 @@ fn each_broken_rule_is_named() {
     for (number, (forgery, expected)) in cases.iter().enumerate() {
         assert_eq!(forgery.at(NOW), *expected, "case {number}");
     }
-    assert!(matches!(with(vec![extension(LIBP2P_EXTENSION, false, &unknown_key)]).at(NOW), Err(IdentityKey(_))));
+    assert_matches!(with(vec![extension(LIBP2P_EXTENSION, false, &unknown_key)]).at(NOW), Err(IdentityKey(_)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The framing alone, and against tungstenite.
 
+use core::assert_matches;
 use std::{
     collections::VecDeque,
     format,
@@ -172,7 +173,7 @@ fn an_invalid_frame_ends_the_input_after_the_valid_ones() {
         let (payload, stop) = Decoder::new(false).decode(&mut data);
         assert!(payload == b"a" && matches!(stop, Some(Stop::Invalid(found)) if found.contains(rule)), "{stop:?}");
     }
-    assert!(matches!(Decoder::new(true).decode(&mut [0x82, 0]).1, Some(Stop::Invalid(_))));
+    assert_matches!(Decoder::new(true).decode(&mut [0x82, 0]).1, Some(Stop::Invalid(_)));
 }
 
 #[test]
@@ -259,7 +260,7 @@ fn addresses_keep_their_name_and_path_at_another_socket() {
 fn a_response_that_is_no_text_fails_at_its_first_byte() {
     let mut ours = Ours::new(Some("/ip4/10.0.0.1/tcp/80/ws"), 1);
     ours.write_all(&[0]).unwrap();
-    assert!(matches!(ours.end, Some(End::Failed(Error::NotHttp(why))) if why.contains("check the port")));
+    assert_matches!(ours.end, Some(End::Failed(Error::NotHttp(why))) if why.contains("check the port"));
 }
 
 #[test]
@@ -269,5 +270,5 @@ fn a_secure_listener_without_tls_names_the_setting() {
     let mut framing = Framing::new(setup, &mut Seed::from_bytes([3; 32])).unwrap();
 
     let (_, end) = framing.handle_recv(Instant::EPOCH, &mut [0x16], &mut Vec::new());
-    assert!(matches!(end, Some(End::Failed(Error::Tls(cause))) if cause.contains("with_tls")));
+    assert_matches!(end, Some(End::Failed(Error::Tls(cause))) if cause.contains("with_tls"));
 }

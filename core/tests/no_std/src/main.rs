@@ -23,6 +23,7 @@ mod packages;
 mod providers;
 
 use core::{ffi::c_int, hint::black_box, panic::PanicInfo, time::Duration};
+use std::assert_matches;
 
 use alloc::{string::ToString, sync::Arc, vec};
 
@@ -221,8 +222,8 @@ fn relays() {
     let config = septa_nat::Config { relays: Some(vec![relay.clone()]), ..septa_nat::Config::default() };
     let mut nat = Nat::new(config, local, seed(3), now, Duration::ZERO).unwrap();
     nat.handle_timeout(now);
-    assert!(matches!(nat.poll_wish(), Some(Wish::Pin(..))));
-    assert!(matches!(nat.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == relay));
+    assert_matches!(nat.poll_wish(), Some(Wish::Pin(..)));
+    assert_matches!(nat.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == relay);
 }
 
 /// Carries bytes between the two until neither has any.

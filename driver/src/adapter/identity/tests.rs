@@ -1,6 +1,6 @@
 //! Identity files that are made, found, cut off and shown to others.
 
-use std::sync::Barrier;
+use std::{assert_matches, sync::Barrier};
 
 use tempfile::TempDir;
 
@@ -55,9 +55,9 @@ fn a_file_that_exists_is_never_changed() {
     let (directory, path) = directory();
     for content in [&b""[..], b"-----BEGIN PRIVATE KEY-----\n", &[0; 5000]] {
         fs::write(&path, content).unwrap();
-        assert!(matches!(save_identity(&path, &identity()), Err(IdentityError::Exists { .. })));
+        assert_matches!(save_identity(&path, &identity()), Err(IdentityError::Exists { .. }));
         let refused = load_or_create_identity(&path).unwrap_err();
-        assert!(matches!(refused, IdentityError::Invalid { .. } | IdentityError::TooLarge { .. }), "{refused}");
+        assert_matches!(refused, IdentityError::Invalid { .. } | IdentityError::TooLarge { .. }, "{refused}");
         assert_eq!((fs::read(&path).unwrap().as_slice(), names(&directory)), (content, vec!["node.key".to_owned()]));
     }
 }
@@ -103,7 +103,7 @@ fn a_key_that_cannot_be_written_leaves_nothing_and_says_why() {
         let (directory, path) = directory();
         let full = FailingDisk::new(at, 5, Some(ErrorKind::StorageFull));
         let error = save_on(&full, &path, &identity()).unwrap_err();
-        assert!(matches!(&error, IdentityError::Write { error, .. } if error.kind() == ErrorKind::StorageFull));
+        assert_matches!(&error, IdentityError::Write { error, .. } if error.kind() == ErrorKind::StorageFull);
         assert_eq!(names(&directory), Vec::<String>::new());
     }
 }

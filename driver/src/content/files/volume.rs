@@ -97,12 +97,14 @@ impl fmt::Debug for Volume {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn a_file_larger_than_the_free_space_is_refused() {
         let path = std::env::temp_dir().join("file");
         let results = [1, u64::MAX].map(|size| Volume::default().check_space(&path, size));
-        assert!(matches!(results, [Ok(()), Err(ContentError::DiskFull(_))]));
+        assert_matches!(results, [Ok(()), Err(ContentError::DiskFull(_))]);
     }
 }

@@ -1,6 +1,6 @@
 //! Channels of every form.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{assert_matches, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -120,9 +120,9 @@ pub fn impossible_messages_are_refused(ends: &Ends) {
         let World { alice, bob, near, far, .. } = &World::new(pair, Form::Named, ChannelOptions::default()).await;
         let longer = pattern(ChannelOptions::default().config.max_message_len + 1);
         let refused = near.send(bob, &longer).await;
-        assert!(matches!(refused, Err(Unsent::Other(SendError::TooLong { .. }))), "{refused:?}");
+        assert_matches!(refused, Err(Unsent::Other(SendError::TooLong { .. })));
         let refused = near.send(alice, b"").await;
-        assert!(matches!(refused, Err(Unsent::Other(SendError::ToSelf { .. }))), "{refused:?}");
+        assert_matches!(refused, Err(Unsent::Other(SendError::ToSelf { .. })));
         near.send(bob, &longer[1..]).await.unwrap();
         assert!(next(far, alice).await.1 == longer[1..]);
         end([alice, bob]).await;
@@ -142,7 +142,7 @@ pub fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
                 alice.ping(bob).await;
                 assert_eq!(send.as_mut().now_or_never(), None);
             }
-            assert!(matches!(near.stats().messages, 3..=HIGH), "{:?}", near.stats());
+            assert_matches!(near.stats().messages, 3..=HIGH, "{:?}", near.stats());
             assert_eq!(join(send, world.take(count + 1)).await.0, Ok(()));
             world.end().await;
         }
@@ -246,7 +246,7 @@ pub fn a_closed_channel_sends_its_queue(ends: &Ends) {
             let count = fill(&world.near, &world.bob);
             world.near.close();
             let refused = world.near.send(&world.bob, b"late").await;
-            assert!(matches!(refused, Err(Unsent::Other(SendError::Closed { .. }))), "{refused:?}");
+            assert_matches!(refused, Err(Unsent::Other(SendError::Closed { .. })));
             world.take(count).await;
             world.end().await;
         }

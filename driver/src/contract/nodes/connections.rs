@@ -1,6 +1,7 @@
 //! Connecting, ping, identify, reconnecting and shutting down.
 
 use std::{
+    assert_matches,
     future::poll_fn,
     sync::{Mutex, PoisonError},
     time::Duration,
@@ -115,7 +116,7 @@ pub fn a_dial_fails_with_its_reason(ends: &Ends) {
             let closed = pair.listener.listen(any_port()).await.unwrap().local_addr().unwrap();
             let refused = alice.connect(&of(closed, 9)).await.unwrap_err();
             // Another test can have taken the port.
-            assert!(matches!(refused[..], [DialFailure::Refused | DialFailure::Closed(_)]), "{refused:?}");
+            assert_matches!(refused[..], [DialFailure::Refused | DialFailure::Closed(_)], "{refused:?}");
         }
         alice.connect(&bob.addr).await.unwrap();
         end([&alice, &bob]).await;

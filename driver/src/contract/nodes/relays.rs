@@ -1,5 +1,7 @@
 //! Nodes that meet through a relay, which is of the dialer's kind.
 
+use std::assert_matches;
+
 use septa_core::{
     Role,
     node::{Event, Path},
@@ -28,7 +30,7 @@ pub fn streams_and_channels_pass_through_a_relay(ends: &Ends) {
         assert_eq!(path.circuit().map(|circuit| (circuit.relay, circuit.limit)), Some((relay.id, None)));
         let [near, far] = [&alice, &bob].map(|node| node.channel(Form::Named, Default::default()));
         far.send(&alice, b"relayed").await.unwrap();
-        assert!(matches!(near.recv().await, Received::Message { body, .. } if body == "relayed"));
+        assert_matches!(near.recv().await, Received::Message { body, .. } if body == "relayed");
         end([&alice, &bob]).await;
         relay.shutdown().await;
     });
@@ -64,7 +66,7 @@ pub(super) async fn meet(pair: &Pair<'_>, setup: Setup, config: RelayConfig, hol
     alice.connect(&circuit).await.unwrap();
     assert_eq!(alice.link(&bob).unwrap().path == Path::Direct, hole_punching);
     let first = alice.event(|event| if let Event::PathChanged { path, .. } = event { Some(path) } else { None }).await;
-    assert!(matches!(first, Path::Relayed(_)), "{first:?}");
+    assert_matches!(first, Path::Relayed(_));
     // More than a limited relay would carry, and more than a window.
     exchange(&alice, &bob, &pattern(300_000)).await;
     [relay, alice, bob]

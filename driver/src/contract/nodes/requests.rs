@@ -1,6 +1,6 @@
 //! Requests and their responses, in both modes.
 
-use std::{pin::pin, time::Duration};
+use std::{assert_matches, pin::pin, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::{Either, join, join_all, select};
@@ -91,8 +91,8 @@ pub fn a_request_can_be_refused(ends: &Ends) {
         );
 
         let longer = vec![0; RequestOptions::default().config.max_message_len + 1];
-        assert!(matches!(near.request(bob, &longer, LONG).await, Err(RequestError::TooLong { .. })));
-        assert!(matches!(near.request(alice, b"?", LONG).await, Err(RequestError::ToSelf { .. })));
+        assert_matches!(near.request(bob, &longer, LONG).await, Err(RequestError::TooLong { .. }));
+        assert_matches!(near.request(alice, b"?", LONG).await, Err(RequestError::ToSelf { .. }));
     });
 }
 

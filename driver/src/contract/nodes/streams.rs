@@ -1,5 +1,7 @@
 //! Data transfer, closing and refusal of streams.
 
+use std::assert_matches;
+
 use futures_util::future::{join, join_all};
 use septa_core::{
     connection::{ReadError, RefuseReason, WriteError},
@@ -73,7 +75,7 @@ pub fn a_ban_drops_the_data_that_has_arrived(ends: &Ends) {
 
             bob.ban(alice.id);
             let read = inbound.read().await;
-            assert!(matches!(read, Err(ReadError::ConnectionLost(_))), "{read:?}");
+            assert_matches!(read, Err(ReadError::ConnectionLost(_)));
 
             drop((outbound, inbound));
             end([&alice, &bob]).await;

@@ -1,5 +1,7 @@
 //! `send_many` and `recv_many`.
 
+use std::assert_matches;
+
 use futures_util::future::join;
 use septa_driver::channel::{CompressionLevel, DropReason, WhenFull};
 
@@ -39,7 +41,7 @@ fn a_cancelled_or_failed_batch_keeps_exactly_what_was_not_sent() {
     nodes.run(async {
         let (channel, peer) = (nodes.nodes[0].channel_with("chat", small_marks()).unwrap(), nodes.peer(1));
         let mut messages = vec![number(0), number(1), vec![0; 2 << 20], number(2)];
-        assert!(matches!(channel.send_many(peer, &mut messages).await, Err(SendError::TooLong { .. })));
+        assert_matches!(channel.send_many(peer, &mut messages).await, Err(SendError::TooLong { .. }));
         assert_eq!((messages.len(), channel.totals().0.dropped.get(DropReason::TooLong)), (2, 1));
         let mut messages: Vec<_> = (2..20).map(number).collect();
         assert_eq!(channel.send_many(peer, &mut messages).now_or_never(), None);

@@ -1,6 +1,6 @@
 //! Channels with slow, dead or lying peers.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::{AsyncWriteExt, FutureExt};
 use septa_core::{ProtocolId, connection::codes};
@@ -313,7 +313,7 @@ fn messages_for_a_peer_that_stays_away_are_kept_for_so_long_and_no_longer() {
             assert_eq!(channel.stats(&away).unwrap().messages, 10);
         };
         let (sent, ()) = futures_util::future::join(waits, looks).await;
-        assert!(matches!(sent, Err(SendError::PeerGone { peer, .. }) if peer == away), "{sent:?}");
+        assert_matches!(sent, Err(SendError::PeerGone { peer, .. }) if peer == away);
         assert_eq!(channel.stats(&away), None);
         let (totals, _) = channel.totals();
         assert_eq!((totals.dropped.get(DropReason::PeerGone), totals.messages, totals.waiting), (10, 0, 0));
@@ -334,12 +334,12 @@ fn a_channel_has_messages_for_so_many_peers_and_no_more() {
         channel.try_send(nodes.peer(2), b"two").unwrap();
         let third = nodes.peer(3);
         let refused = channel.try_send(third, b"three");
-        assert!(matches!(refused, Err(TrySendError::Failed(SendError::TooManyPeers { max: 2, .. }))), "{refused:?}");
-        assert!(matches!(channel.send(third, b"three").await, Err(SendError::TooManyPeers { .. })));
-        assert!(matches!(channel.ready(third).await, Err(SendError::TooManyPeers { .. })));
+        assert_matches!(refused, Err(TrySendError::Failed(SendError::TooManyPeers { max: 2, .. })));
+        assert_matches!(channel.send(third, b"three").await, Err(SendError::TooManyPeers { .. }));
+        assert_matches!(channel.ready(third).await, Err(SendError::TooManyPeers { .. }));
         // What is too long is refused without a place.
         let long = vec![0; 2 << 20];
-        assert!(matches!(channel.send(third, &long).await, Err(SendError::TooLong { .. })));
+        assert_matches!(channel.send(third, &long).await, Err(SendError::TooLong { .. }));
         // Both have gone to where they were to go: there is room again.
         let far: Vec<Channel> = (1..3).map(|number| nodes.nodes[number].channel("chat").unwrap()).collect();
         for number in 1..3 {

@@ -1,6 +1,6 @@
 //! Channel limits, and how refusals are reported.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{AsyncWriteExt, FutureExt};
@@ -64,7 +64,7 @@ fn a_channel_that_was_closed_can_be_opened_again_at_once() {
             for round in 0..5_u8 {
                 near.send(nodes.peer(1), [round]).await.unwrap();
                 assert_eq!(message(&far).await.1, [round], "{conditions:?}");
-                assert!(matches!(nodes.nodes[1].channel("chat"), Err(ChannelError::Accept(_))), "it is open");
+                assert_matches!(nodes.nodes[1].channel("chat"), Err(ChannelError::Accept(_)), "it is open");
                 // By its last handle, or by a call while there are others.
                 if round % 2 == 0 {
                     drop(far);

@@ -10,6 +10,7 @@ mod one_way;
 mod shared;
 
 use std::{
+    assert_matches,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -280,7 +281,7 @@ fn a_peer_that_does_not_read_holds_up_its_own_senders_only() {
             sent += 1;
             nodes.sleep(Duration::from_millis(10)).await;
         }
-        assert!(matches!(channels[0].try_send(stuck, b"more"), Err(TrySendError::Full { .. })));
+        assert_matches!(channels[0].try_send(stuck, b"more"), Err(TrySendError::Full { .. }));
         let stats = channels[0].stats(&stuck).unwrap();
         assert_eq!(stats.messages, 10, "as many as the high mark");
         for _ in 0..100 {
@@ -346,7 +347,7 @@ fn a_message_of_the_maximum_passes_and_one_byte_more_is_refused_at_both_ends() {
         let addr = listen(&nodes, 1).await;
         nodes.nodes[0].connect_to(&addr).await.unwrap();
         let back = far.send(nodes.peer(0), &[7; 1001]).await;
-        assert!(matches!(back, Err(SendError::TooLong { error, .. }) if (error.len, error.max) == (1001, 1000)));
+        assert_matches!(back, Err(SendError::TooLong { error, .. }) if (error.len, error.max) == (1001, 1000));
         near.send(nodes.peer(1), &[7; 1000]).await.unwrap();
         assert_eq!(message(&far).await.1, [7; 1000]);
         // The other end allows more; this one does not take it, and says so with a reset.
@@ -376,15 +377,15 @@ fn closing_wakes_everybody_and_what_a_stream_can_take_still_leaves() {
         };
         let (received, ()) = futures_util::future::join(receiving, closing).await;
         assert_eq!(received, None);
-        assert!(matches!(channels[0].send(peer, b"late").await, Err(SendError::Closed { .. })));
-        assert!(matches!(channels[0].try_send(stranger, b"late"), Err(TrySendError::Failed(SendError::Closed { .. }))));
-        assert!(matches!(channels[0].ready(peer).await, Err(SendError::Closed { .. })));
+        assert_matches!(channels[0].send(peer, b"late").await, Err(SendError::Closed { .. }));
+        assert_matches!(channels[0].try_send(stranger, b"late"), Err(TrySendError::Failed(SendError::Closed { .. })));
+        assert_matches!(channels[0].ready(peer).await, Err(SendError::Closed { .. }));
         for expected in 0..10 {
             assert_eq!(number_of(&message(&channels[1]).await.1), expected);
         }
         // The name is free again.
         nodes.sleep(Duration::from_millis(100)).await;
-        assert!(matches!(nodes.nodes[1].channel("chat"), Err(ChannelError::Accept(_))), "open at the other end");
+        assert_matches!(nodes.nodes[1].channel("chat"), Err(ChannelError::Accept(_)), "open at the other end");
         nodes.nodes[0].channel("chat").unwrap();
         drop(channels);
     });
@@ -407,8 +408,8 @@ fn whoever_waits_when_the_node_ends_hears_it() {
         let ends = nodes.nodes[0].shutdown_gracefully(LONG);
         let (sent, received, ended) = futures_util::future::join3(waits, receives, ends).await;
         assert_eq!(ended.unwrap_err().undelivered[0].peer, Some(peer));
-        assert!(matches!(sent, Err(SendError::Closed { .. })));
-        assert!(matches!(received, None | Some(Received::Lost { .. })));
+        assert_matches!(sent, Err(SendError::Closed { .. }));
+        assert_matches!(received, None | Some(Received::Lost { .. }));
         drop(channels);
     });
     nodes.end();

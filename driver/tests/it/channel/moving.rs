@@ -1,6 +1,6 @@
 //! Channels while connections open and close.
 
-use std::{fmt, time::Duration};
+use std::{assert_matches, fmt, time::Duration};
 
 use futures_util::AsyncWriteExt;
 use septa_core::ConnectionId;
@@ -239,8 +239,8 @@ fn a_sender_that_waits_for_a_peer_that_is_away_hears_of_the_end() {
         let waits = channel.send(nodes.peer(1), b"waits");
         let (sent, ended) = futures_util::future::join(waits, nodes.nodes[0].shutdown_gracefully(LONG)).await;
         assert_eq!(ended.unwrap_err().undelivered[0].messages, 10);
-        assert!(matches!(sent, Err(SendError::Closed { .. })), "{sent:?}");
-        assert!(matches!(channel.send(nodes.peer(1), b"late").await, Err(SendError::Closed { .. })));
+        assert_matches!(sent, Err(SendError::Closed { .. }));
+        assert_matches!(channel.send(nodes.peer(1), b"late").await, Err(SendError::Closed { .. }));
         assert_eq!(channel.recv().await, None);
         drop(channel);
     });

@@ -1,6 +1,6 @@
 //! Joining, leaving, events and problems.
 
-use std::{iter, num::NonZeroU32};
+use std::{assert_matches, iter, num::NonZeroU32};
 
 use futures_util::{FutureExt, future::join_all};
 use septa_driver::cluster::{
@@ -31,7 +31,7 @@ fn members_see_each_others_labels() {
     let second = site.join(1, options(1).zone("b").version("1.2").meta("http", "80").meta("old", "")).unwrap();
     second.set_meta("role", "worker").unwrap();
     second.remove_meta("old").unwrap();
-    assert!(matches!(second.set_meta("role", "x".repeat(4096)), Err(Error::Meta(_))));
+    assert_matches!(second.set_meta("role", "x".repeat(4096)), Err(Error::Meta(_)));
     site.wait(1);
     let seen = first.members().into_iter().find(|member| member.peer == site.nodes[1].peer_id()).unwrap();
     assert_eq!(format!("{} {} {:?}", seen.zone, seen.version, seen.meta), r#"b 1.2 {"http": "80", "role": "worker"}"#);
@@ -121,12 +121,12 @@ fn unread_events_are_dropped_and_delay_nothing() {
 fn a_node_can_join_again_after_it_has_left() {
     let site = Site::new(1..=2);
     let [first, second] = [0, 1].map(|node| site.join(node, options(1)).unwrap());
-    assert!(matches!(site.join(1, options(1)), Err(JoinError::Node(_))));
+    assert_matches!(site.join(1, options(1)), Err(JoinError::Node(_)));
     second.state().set("last", &true).unwrap();
     assert_eq!(second.leave().now_or_never(), None);
     site.wait(3);
     assert_eq!(second.leave().now_or_never(), Some(Ok(())));
-    assert!(matches!(unread(&mut first.events()).last(), Some(Event::Member(MemberEvent::Left(_)))));
+    assert_matches!(unread(&mut first.events()).last(), Some(Event::Member(MemberEvent::Left(_))));
     assert_eq!(site.join(1, options(1)).unwrap().state().get("last"), Some(true));
 }
 
@@ -157,6 +157,6 @@ fn a_wall_clock_that_jumps_is_noticed() {
     let fault = Fault::CalendarJump { host: NonZeroU32::MIN, seconds: 3600 };
     site.simulation.play(&[Timed { at: SECOND, length: 60 * SECOND, fault }]).unwrap();
     site.wait(3);
-    assert!(matches!(first.problems()[..], [Problem::Clock(_)]));
+    assert_matches!(first.problems()[..], [Problem::Clock(_)]);
     assert_eq!([first, second].map(|cluster| cluster.state().set("key", "value").is_ok()), [false, true]);
 }

@@ -1,5 +1,7 @@
 //! Snapshots on simulated disks.
 
+use std::assert_matches;
+
 use septa_driver::{
     Disk,
     cluster::{Error, JoinError, LeaveError, Problem, SnapshotDir},
@@ -25,9 +27,9 @@ fn a_directory_keeps_the_state_and_its_failures_are_reported() {
 
     site.run(disk.rename("state", "away")).unwrap();
     site.run(disk.write("state", "no directory")).unwrap();
-    assert!(matches!(site.run(cluster.state().flush()), Err(Error::NotSaved(_))));
+    assert_matches!(site.run(cluster.state().flush()), Err(Error::NotSaved(_)));
     assert_eq!(site.run(cluster.leave()), Err(LeaveError::NotSaved));
-    assert!(matches!(join(), Err(JoinError::NotAdmitted(it)) if matches!(it[..], [Problem::SnapshotStore { .. }])));
+    assert_matches!(join(), Err(JoinError::NotAdmitted(it)) if matches!(it[..], [Problem::SnapshotStore { .. }]));
     let without = site.join(0, options(1)).unwrap();
-    assert!(matches!(site.run(without.state().flush()), Err(Error::NotSaved(_))));
+    assert_matches!(site.run(without.state().flush()), Err(Error::NotSaved(_)));
 }

@@ -1,6 +1,6 @@
 //! Types, tags and limits of values.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{assert_matches, collections::BTreeMap, time::Duration};
 
 use septa_driver::cluster::{Bytes, CacheError, CacheOptions, Error, LoadError, Tag, Value};
 use serde::{Deserialize, Serialize};
@@ -85,13 +85,13 @@ fn invalid_options_keys_and_values_are_refused() {
     let (site, cluster, cache) = Site::alone(CacheOptions::default());
     let open = |len, options| cluster.cache(&"n".repeat(len), options).map(drop);
     assert_eq!(open(127, CacheOptions::default()), Ok(()));
-    assert!(matches!(open(128, CacheOptions::default()), Err(Error::Cache(CacheError::TooLong { .. }))));
+    assert_matches!(open(128, CacheOptions::default()), Err(Error::Cache(CacheError::TooLong { .. })));
     assert_eq!(open(1, CacheOptions::ttl(Duration::ZERO)), Err(Error::ZeroOption("ttl")));
     assert_eq!(open(1, CacheOptions::default().load_timeout(Duration::ZERO)), Err(Error::ZeroOption("load_timeout")));
     site.run(async {
         let no_json = Price::<_, 1>(BTreeMap::from([((1, 2), 3)]));
-        assert!(matches!(cache.put("sku", &no_json).await, Err(Error::Encode(_))));
-        assert!(matches!(cache.get_or_load([0; 5000], async || Ok::<_, ()>(1)).await, Err(LoadError::Refused(_))));
+        assert_matches!(cache.put("sku", &no_json).await, Err(Error::Encode(_)));
+        assert_matches!(cache.get_or_load([0; 5000], async || Ok::<_, ()>(1)).await, Err(LoadError::Refused(_)));
     });
 }
 

@@ -1,6 +1,6 @@
 //! Files that change, or misstate their size, while they are added or sent.
 
-use std::{future::poll_fn, io::Write, task::Poll};
+use std::{assert_matches, future::poll_fn, io::Write, task::Poll};
 
 use futures_util::future::join;
 use septa_driver::{
@@ -80,7 +80,7 @@ fn a_change_after_the_offer_fails_the_sender_and_a_receiver_that_comes_later() {
     for (number, change) in CHANGES.into_iter().enumerate() {
         for is_late in [false, true] {
             let [sent, saved] = send(change, is_late);
-            assert!(matches!(sent, Err(OfferError::Content(ContentError::Changed(_)))), "{number} {is_late}: {sent:?}");
+            assert_matches!(sent, Err(OfferError::Content(ContentError::Changed(_))), "{number} {is_late}: {sent:?}");
             assert_eq!(saved.is_ok(), is_late, "{number}: {saved:?}");
         }
     }

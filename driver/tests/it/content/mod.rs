@@ -34,7 +34,7 @@ const PIECE: u64 = PIECE_SIZE as u64;
 macro_rules! assert_fails {
     ($result:expr, $error:pat) => {{
         let result = $result;
-        assert!(matches!(result, Err($error)), "{result:?}");
+        std::assert_matches!(result, Err($error));
     }};
 }
 use assert_fails;

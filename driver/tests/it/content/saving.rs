@@ -1,6 +1,6 @@
 //! What arrives at the destination, and what never does.
 
-use std::os::unix::fs::symlink;
+use std::{assert_matches, os::unix::fs::symlink};
 
 use septa_driver::content::{Kind, ListingError, folder};
 use septa_mesh::hash::HashList;
@@ -124,10 +124,10 @@ fn adding_names_the_file_that_it_refuses() {
     let files = row.without_store(0);
     let error = |path: &str| row.run(files.add(row.at(path))).unwrap_err();
     symlink(row.write("linked/file", 1), row.at("linked/shortcut")).unwrap();
-    assert!(matches!(error("linked"), ContentError::Unsupported { path, .. } if path.ends_with("shortcut")));
+    assert_matches!(error("linked"), ContentError::Unsupported { path, .. } if path.ends_with("shortcut"));
     assert_eq!(row.run(files.add(row.at("linked/shortcut"))).unwrap(), ContentId::of(b"l"));
     row.write("odd/a\x1b[2J", 1);
-    assert!(matches!(error("odd"), ContentError::Listing(ListingError::Path(..))));
+    assert_matches!(error("odd"), ContentError::Listing(ListingError::Path(..)));
     assert!(error("odd").to_string().contains(r"a\u{1b}[2J") && error("missing").to_string().contains("missing"));
     assert_fails!(row.run(files.add(row.at("linked/file")).copy()), ContentError::NoStore);
     for len in [9, 11] {

@@ -1,5 +1,7 @@
 //! Things that happen to the machines on a node.
 
+use std::assert_matches;
+
 use futures_util::future::join;
 use septa_driver::{channel::WhenFull, mesh::gossip, nat::RelayConfig, prelude::*};
 
@@ -136,7 +138,7 @@ pub(super) fn relaying() -> Vec<Snapshot> {
     stage.run(visitor.connect_to(&relay.to_circuit().unwrap().with_peer(absent(9)).unwrap())).unwrap_err();
     stage.run(visitor.connect_to(&addrs[0])).unwrap();
     let relayed = visitor.metrics().get("septa_bytes_total", &[("transport", "relay")]);
-    assert!(matches!(relayed, Some(metrics::Value::Count(100..))), "{relayed:?}");
+    assert_matches!(relayed, Some(metrics::Value::Count(100..)));
     stage.finish()
 }
 

@@ -1,5 +1,7 @@
 //! Peers that speak the protocols of a relay by hand, so that a test has the raw streams of a circuit.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use futures_util::{AsyncReadExt, future::join};
 use septa_core::{PeerId, varint};
@@ -48,7 +50,7 @@ impl Client {
         let accepting = async {
             let mut stream = target.offers.next().await.unwrap().stream;
             let offer = Stop::decode(&hear(&mut stream).await);
-            assert!(matches!(&offer, Ok(Stop::Connect(source, _)) if source.id == self.host.peer_id()), "{offer:?}");
+            assert_matches!(&offer, Ok(Stop::Connect(source, _)) if source.id == self.host.peer_id());
             tell(&mut stream, &Stop::Status(Status::OK).encode()).await;
             stream
         };

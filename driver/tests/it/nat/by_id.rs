@@ -1,5 +1,7 @@
 //! Nodes that know only each other's IDs, and a relay or a DHT.
 
+use std::assert_matches;
+
 use futures_util::future::join_all;
 use septa_core::{Format, Identity, Multiaddr, channel::Received, node::Provenance};
 use septa_driver::{
@@ -36,7 +38,7 @@ fn a_request_and_a_message_find_the_peer_at_a_shared_relay() {
             let outbox = sender.channel("news").unwrap();
             outbox.send(server.peer_id(), "hello").await.unwrap();
             let received = internet.within(5 * SECOND, inbox.recv()).await.flatten();
-            assert!(matches!(received, Some(Received::Message { body, .. }) if body == "hello"));
+            assert_matches!(received, Some(Received::Message { body, .. }) if body == "hello");
         });
     }
 }

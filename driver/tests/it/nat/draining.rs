@@ -1,5 +1,7 @@
 //! A shutdown while a finished stream or a channel waits for its reader, directly and through a relay.
 
+use std::assert_matches;
+
 use futures_util::future::join;
 use septa_driver::{
     channel::Received,
@@ -55,7 +57,7 @@ fn a_relayed_channel_loses_nothing_when_all_connections_break_during_a_shutdown(
         let read = async {
             for number in 0..200 {
                 let received = far.recv().await;
-                assert!(matches!(received, Some(Received::Message { body, .. }) if body == vec![number; 10_000]));
+                assert_matches!(received, Some(Received::Message { body, .. }) if body == vec![number; 10_000]);
                 if number == 5 {
                     internet.simulation.reset_connections();
                 }

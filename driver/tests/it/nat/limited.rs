@@ -1,6 +1,6 @@
 //! What an application can do if only a limited relay leads to its peer.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::future::join;
 use septa_driver::{
@@ -45,7 +45,7 @@ fn without_a_punch_only_pings_use_the_circuit() {
 
         for (from, to) in [(&alice, peer), (&bob, alice.peer_id())] {
             let error = from.open_stream(&to, &[ECHO]).await.unwrap_err();
-            assert!(matches!(error, OpenError::Stream { error: OpenStreamError::LimitedRelay, .. }), "{error:?}");
+            assert_matches!(error, OpenError::Stream { error: OpenStreamError::LimitedRelay, .. });
             assert_eq!(from.state(&to), PeerState::Connected);
         }
         for channel in [near, far] {
@@ -65,7 +65,7 @@ fn an_application_that_allows_it_uses_the_circuit_until_the_relay_cuts_it() {
         assert_eq!((circuit.limit, circuit.is_restricted), (Some(LIMIT), false));
         assert_echoes(&mut alice.open_stream(&bob.peer_id(), &[ECHO]).await.unwrap()).await;
         near.send(bob.peer_id(), &b"hi"[..]).await.unwrap();
-        assert!(matches!(far.recv().await, Some(Received::Message { body, .. }) if body == "hi"));
+        assert_matches!(far.recv().await, Some(Received::Message { body, .. }) if body == "hi");
 
         let reason = connection.closed().await;
         let lasted = internet.since(start);
@@ -79,7 +79,7 @@ fn a_listener_that_knows_no_address_of_its_peer_waits_for_the_punch() {
         let [_relay, alice, bob] = hosts(internet, HOME, false).await;
         let (mut events, circuit) = (bob.path_events(), bob.circuit().await);
         let listening = async {
-            assert!(matches!(events.next().await, Some(Event::PathChanged { path: Path::Relayed(_), .. })));
+            assert_matches!(events.next().await, Some(Event::PathChanged { path: Path::Relayed(_), .. }));
             bob.connect(alice.peer_id()).await
         };
         let (far, near) = join(listening, alice.connect_to(&circuit)).await;
@@ -103,7 +103,7 @@ fn streams_and_messages_wait_for_the_punch() {
             assert_echoes(&mut stream).await;
         };
         let receiving = async {
-            assert!(matches!(far.recv().await, Some(Received::Message { body, .. }) if body == "hi"));
+            assert_matches!(far.recv().await, Some(Received::Message { body, .. }) if body == "hi");
             assert_eq!(path(), Path::Direct);
         };
         join(streaming, receiving).await;

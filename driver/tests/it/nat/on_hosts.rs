@@ -1,6 +1,6 @@
 //! The same traversal for every mix of async nodes and hosts, as dialer, listener and relay.
 
-use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+use std::{assert_matches, collections::BTreeSet, net::IpAddr, time::Duration};
 
 use septa_core::{
     Identity, Multiaddr, PeerId,
@@ -276,7 +276,7 @@ fn a_circuit_carries_what_no_punch_can_up_to_the_limit_of_its_relay() {
         Internet::run(async |internet| {
             let limits = if is_limited { RelayConfig::default() } else { unlimited() };
             let peers = meet(internet, mix, SYMMETRIC, limits, true).await;
-            assert!(matches!(peers[0].path_to(&peers[1]), Some(Path::Relayed(_))), "{mix:?}");
+            assert_matches!(peers[0].path_to(&peers[1]), Some(Path::Relayed(_)), "{mix:?}");
             assert_eq!(transfer(internet, &peers).await, !is_limited, "{mix:?}");
             end(internet, peers).await;
         });
@@ -389,7 +389,7 @@ fn a_relay_dials_back() {
             assert_eq!(open.reachability(internet).await, expected, "{client:?} at {server:?}");
             let home = Peer::start(internet, client, Some(HOME), relay.as_relay()).await;
             let known = home.reachability(internet).await;
-            assert!(matches!(known, Reachability::BehindNat { reason: Reason::DialBackFailed, .. }), "{known:?}");
+            assert_matches!(known, Reachability::BehindNat { reason: Reason::DialBackFailed, .. });
             end(internet, [open, home, relay]).await;
         });
     }

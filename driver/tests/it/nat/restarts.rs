@@ -1,6 +1,7 @@
 //! Relays, routers and nodes that start again.
 
 use std::{
+    assert_matches,
     net::Ipv4Addr,
     sync::{Arc, Mutex},
     time::Duration,
@@ -72,7 +73,7 @@ fn assert_reachable_after(downtime: Duration, crashes: bool, seed: u64) {
         assert!(took <= 10 * SECOND, "{took:?}");
         internet.sleep(60 * SECOND).await;
         let (events, component) = (waiting(&mut events), Component::Relay(id));
-        assert!(matches!(&events[0], Event::Failing { component: failing, .. } if *failing == component), "{events:?}");
+        assert_matches!(&events[0], Event::Failing { component: failing, .. } if *failing == component, "{events:?}");
         assert_eq!(events[1..], [Event::Recovered { component }]);
         internet.nodes.borrow_mut().insert(0, latest.lock().unwrap().take().unwrap());
     });
@@ -101,7 +102,7 @@ fn a_node_is_reached_again_after_its_router_has_restarted() {
         // Only keep-alive shows that the mapping is lost, which takes up to 35 s.
         assert!(took <= 45 * SECOND, "{took:?}");
         let events = waiting(&mut events);
-        assert!(matches!(events[..], [Event::Failing { .. }, Event::Recovered { .. }]), "{events:?}");
+        assert_matches!(events[..], [Event::Failing { .. }, Event::Recovered { .. }], "{events:?}");
     });
 }
 
@@ -187,7 +188,7 @@ fn a_stored_circuit_address_leads_to_the_peer_again() {
         assert!(second.recollection().set_aside.is_none());
         let mut events = second.subscribe(EventFilter::new().kind(EventKind::PathChanged));
         let relayed = internet.within(3 * SECOND, events.next()).await.flatten();
-        assert!(matches!(relayed, Some(Event::PathChanged { path: Path::Relayed(_), .. })), "{relayed:?}");
+        assert_matches!(relayed, Some(Event::PathChanged { path: Path::Relayed(_), .. }));
         assert_eq!(second.connect(peer).await.unwrap().path(), Path::Direct);
     });
 }

@@ -1,5 +1,7 @@
 //! A system that refuses the chosen congestion control, as the sockets of [`Faulty`] do.
 
+use std::assert_matches;
+
 use septa_core::{Host, Identity, connection::Congestion, host, node::Scope};
 use septa_driver::{
     EventLoop, Node,
@@ -24,7 +26,7 @@ fn a_node_goes_on_and_reports_the_refusal_once() {
     });
 
     let events = [failures.try_next(), failures.try_next()];
-    assert!(matches!(events, [Some(Event::Failing { component: Component::Congestion, .. }), None]), "{events:?}");
+    assert_matches!(events, [Some(Event::Failing { component: Component::Congestion, .. }), None]);
     assert!(node.health().is_healthy);
 }
 

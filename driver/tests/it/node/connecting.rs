@@ -1,6 +1,6 @@
 //! Reaching peers, opening streams to them, and accepting theirs.
 
-use std::{task::Poll, time::Duration};
+use std::{assert_matches, task::Poll, time::Duration};
 
 use futures_util::{AsyncReadExt, future::join};
 use septa_core::{PeerId, connection::RefuseReason, node::Misbehaviour};
@@ -74,7 +74,7 @@ fn an_address_where_another_peer_listens_fails_and_says_so() {
         nodes.nodes[0].add_peer(peer, &[nodes.addr(1)], Intent::Dormant).unwrap();
         let error = nodes.nodes[0].connect(peer).await.unwrap_err();
         let ReachError::Failed { attempts, retry_in: None, .. } = &error else { panic!("{error:?}") };
-        assert!(matches!(attempts[0].why, DialFailure::Closed(_)), "{error}");
+        assert_matches!(attempts[0].why, DialFailure::Closed(_), "{error}");
         assert_eq!(nodes.nodes[0].state(&peer), PeerState::Disconnected);
         assert_eq!(nodes.nodes[1].state(&nodes.peer(0)), PeerState::Disconnected);
     });
@@ -96,12 +96,12 @@ fn what_cannot_be_dialed_is_refused_with_the_reason() {
         alice.ban(carol, Some(Duration::from_secs(60))).unwrap();
         assert_eq!(alice.bans()[0].subject, BanSubject::Peer(carol));
         assert_eq!(refused(alice.connect(carol).await.unwrap_err()), DialError::Banned);
-        assert!(matches!(alice.connect_to(&nodes.addr(1)).await, Err(ReachError::NoPeer { .. })));
+        assert_matches!(alice.connect_to(&nodes.addr(1)).await, Err(ReachError::NoPeer { .. }));
         let nobody = nodes.addr(1).with_peer(bob).unwrap();
         let error = alice.connect_to(&nobody).await.unwrap_err();
-        assert!(matches!(error, ReachError::Failed { .. }), "{error:?}");
+        assert_matches!(error, ReachError::Failed { .. });
         assert!(error.to_string().contains("the other end refused"), "{error}");
-        assert!(matches!(alice.open_stream(&bob, &[ECHO]).await, Err(OpenError::NotConnected { peer }) if peer == bob));
+        assert_matches!(alice.open_stream(&bob, &[ECHO]).await, Err(OpenError::NotConnected { peer }) if peer == bob);
     });
     nodes.end();
 }
@@ -140,8 +140,8 @@ fn a_protocol_is_served_as_long_as_somebody_accepts_it() {
         };
         refused(&alice).await;
         let streams = bob.accept(ECHO).unwrap();
-        assert!(matches!(bob.accept(ECHO), Err(AcceptError::Taken { .. })));
-        assert!(matches!(bob.accept(septa_core::protocol::ping::PROTOCOL), Err(AcceptError::Taken { .. })));
+        assert_matches!(bob.accept(ECHO), Err(AcceptError::Taken { .. }));
+        assert_matches!(bob.accept(septa_core::protocol::ping::PROTOCOL), Err(AcceptError::Taken { .. }));
         nodes.serve(streams);
         echo_to(&alice, &bob.peer_id(), b"heard").await;
         // With several to choose from, the peer chooses what it serves.
@@ -150,7 +150,7 @@ fn a_protocol_is_served_as_long_as_somebody_accepts_it() {
         let other = bob.accept(OTHER).unwrap();
         drop(other);
         let error = alice.open_stream(&bob.peer_id(), &[OTHER, OTHER]).await.unwrap_err();
-        assert!(matches!(error, OpenError::Stream { error: OpenStreamError::Refused(_), .. }), "{error:?}");
+        assert_matches!(error, OpenError::Stream { error: OpenStreamError::Refused(_), .. });
     });
     nodes.end();
 }

@@ -1,6 +1,6 @@
 //! Two phases: connections that the applications must accept.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::{FutureExt, future::join};
 use septa_core::connection::{Config, HandshakeError, HandshakeMode};
@@ -30,7 +30,7 @@ fn both_applications_talk_and_accept_each_other() {
                 let connection = alice.next_handshake().await.unwrap();
                 assert_eq!(alice.state(&connection.peer_id()), PeerState::Connected);
                 let early = alice.open_stream(&connection.peer_id(), &[ECHO]).await;
-                assert!(matches!(early, Err(OpenError::Stream { .. })), "{early:?}");
+                assert_matches!(early, Err(OpenError::Stream { .. }));
                 connection.handshake_send(b"hello, I am alice").unwrap();
                 assert_eq!(connection.handshake_recv().await.unwrap().unwrap(), b"hello, I am bob"[..]);
                 connection.finalize().await.unwrap();
@@ -50,10 +50,7 @@ fn both_applications_talk_and_accept_each_other() {
             // What others may use from now on is not for a peer that was prepared for less.
             let _more = bob.accept(OTHER).unwrap();
             let refused = alice.open_stream(&bob.peer_id(), &[OTHER, OTHER]).await;
-            assert!(
-                matches!(refused, Err(OpenError::Stream { error: OpenStreamError::Refused(_), .. })),
-                "{refused:?}"
-            );
+            assert_matches!(refused, Err(OpenError::Stream { error: OpenStreamError::Refused(_), .. }));
             echo_to(&alice, &bob.peer_id(), b"still accepted").await;
         });
         nodes.end();
@@ -70,18 +67,12 @@ fn a_rejected_peer_hears_it_and_stays_away_for_a_while() {
         let near = async { alice.next_handshake().await.unwrap().finalize().await };
         let (reached, (rejected, finalized)) = join(alice.connect_to(&addr), join(far, near)).await;
         rejected.unwrap();
-        assert!(matches!(
-            finalized,
-            Err(HandshakeError::ConnectionLost(CloseReason::HandshakeRejected { code: 7, .. }))
-        ));
-        assert!(
-            matches!(reached, Err(ReachError::Ended { state: PeerState::Draining | PeerState::Cooldown, .. })),
-            "{reached:?}"
-        );
+        assert_matches!(finalized, Err(HandshakeError::ConnectionLost(CloseReason::HandshakeRejected { code: 7, .. })));
+        assert_matches!(reached, Err(ReachError::Ended { state: PeerState::Draining | PeerState::Cooldown, .. }));
         nodes.sleep(Duration::from_secs(5)).await;
         assert_eq!(alice.state(&bob.peer_id()), PeerState::Cooldown);
         assert_eq!(bob.state(&alice.peer_id()), PeerState::Cooldown);
-        assert!(matches!(alice.connect_to(&addr).await, Err(ReachError::Refused { .. })));
+        assert_matches!(alice.connect_to(&addr).await, Err(ReachError::Refused { .. }));
         nodes.sleep(Duration::from_secs(60)).await;
         assert_eq!(alice.state(&bob.peer_id()), PeerState::Disconnected);
     });
@@ -113,12 +104,12 @@ fn a_handshake_that_nobody_makes_times_out() {
         let begin = nodes.simulation.now();
         let (connected, late) = join(alice.connect_to(&addr), bob.next_handshake()).await;
         let error = connected.unwrap_err();
-        assert!(matches!(error, ReachError::Ended { .. }), "{error:?}");
+        assert_matches!(error, ReachError::Ended { .. });
         let took = nodes.simulation.now().saturating_duration_since(begin);
         assert!(took >= Duration::from_secs(30) && took < Duration::from_secs(32), "{took:?}");
         // Who comes too late finds that it is over.
         nodes.sleep(Duration::from_secs(5)).await;
-        assert!(matches!(late.unwrap().finalize().await, Err(HandshakeError::ConnectionLost(_))));
+        assert_matches!(late.unwrap().finalize().await, Err(HandshakeError::ConnectionLost(_)));
     });
     nodes.end();
 }

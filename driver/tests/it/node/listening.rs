@@ -1,6 +1,6 @@
 //! What becomes of a node that cannot accept connections.
 
-use std::{io, time::Duration};
+use std::{assert_matches, io, time::Duration};
 
 use septa_core::Identity;
 use septa_driver::{
@@ -86,7 +86,7 @@ fn stopping_a_listener_that_fails_is_no_failure() {
             fail(&faults.accepts, io::Error::from_raw_os_error(TOO_MANY_FILES));
             let addr = node.listen(&nodes.addr(0)).await.unwrap();
             let failing = events.next().await;
-            assert!(matches!(failing, Some(Event::Failing { .. })), "{round}: {failing:?}");
+            assert_matches!(failing, Some(Event::Failing { .. }), "{round}: {failing:?}");
             assert!(node.stop_listening(&addr));
             nodes.sleep(Duration::from_secs(1)).await;
             assert_eq!(events.try_next(), None);

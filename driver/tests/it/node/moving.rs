@@ -1,7 +1,7 @@
 //! A machine gets another IP address.
 
 use std::{
-    fmt, io,
+    assert_matches, fmt, io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex},
     task::{Context, Poll},
@@ -140,7 +140,7 @@ fn both_ends_replace_their_connection_within_seconds_after_one_has_moved() {
             let Some(Event::Closed { reason, .. }) = events.next().await else { panic!() };
             let cause = format!("this machine no longer has the address {OLD}");
             assert_eq!(reason, CloseReason::Failed { cause });
-            assert!(matches!(events.next().await, Some(Event::Opened { .. })));
+            assert_matches!(events.next().await, Some(Event::Opened { .. }));
             assert!(passed() < Duration::from_millis(1200), "{:?}", passed());
 
             stream.read_exact(&mut [0]).await.unwrap_err();

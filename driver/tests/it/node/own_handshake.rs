@@ -1,6 +1,6 @@
 //! Applications that make a handshake in a protocol of their own.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
 use septa_core::{
@@ -47,7 +47,7 @@ fn everything_else_waits_until_both_have_greeted_each_other() {
                 let connection = alice.next_handshake().await.unwrap();
                 assert_eq!(alice.state(&connection.peer_id()), PeerState::Connected);
                 let early = alice.open_stream(&connection.peer_id(), &[ECHO]).await;
-                assert!(matches!(early, Err(OpenError::Stream { error: OpenStreamError::NotReady, .. })), "{early:?}");
+                assert_matches!(early, Err(OpenError::Stream { error: OpenStreamError::NotReady, .. }));
                 let unknown = connection.handshake_send(b"words of another handshake");
                 assert_eq!(unknown, Err(HandshakeError::OwnProtocol));
                 let mut stream = connection.open_stream(&[GREETING]).await.unwrap();
@@ -134,7 +134,7 @@ fn a_peer_that_is_not_welcome_hears_why_before_the_connection_closes() {
         };
         let (reached, ((), far)) = join(alice.connect_to(&addr), join(near, far)).await;
         assert!(reached.is_err());
-        assert!(matches!(far, CloseReason::HandshakeRejected { code: 7, .. }), "{far:?}");
+        assert_matches!(far, CloseReason::HandshakeRejected { code: 7, .. });
     });
     nodes.end();
 }

@@ -1,6 +1,6 @@
 //! Peers that are lost and found again.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use septa_core::Identity;
 use septa_driver::{
@@ -111,7 +111,7 @@ fn a_peer_of_its_own_timeout_and_one_that_is_given_up() {
         for _ in 0..Config::default().transient_attempts {
             last = failures.next().await;
         }
-        assert!(matches!(last, Some(Event::DialFailed { retry_at: None, .. })), "{last:?}");
+        assert_matches!(last, Some(Event::DialFailed { retry_at: None, .. }));
         assert_eq!(alice.state(&carol), PeerState::Disconnected);
     });
     nodes.end();

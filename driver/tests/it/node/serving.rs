@@ -1,6 +1,7 @@
 //! `serve`, `open` and `read_all`: the calls of a first program.
 
 use std::{
+    assert_matches,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -216,7 +217,7 @@ fn open_reaches_a_server_that_has_restarted() {
 fn mistakes_are_errors_of_the_first_call() {
     let (world, server, client, address) = pair(calm());
     let served = server.serve("", echo);
-    assert!(matches!(served, Err(AcceptError::InvalidProtocol(_))));
+    assert_matches!(served, Err(AcceptError::InvalidProtocol(_)));
 
     let code = |address: &Multiaddr, protocol| world.run(client.open(address, protocol)).unwrap_err().code();
     assert_eq!(code(&address, "/misspelled/1"), "unsupported");

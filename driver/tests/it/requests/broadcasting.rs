@@ -1,6 +1,7 @@
 //! Broadcasting a request or message to many peers.
 
 use std::{
+    assert_matches,
     future::poll_fn,
     sync::{
         Arc,
@@ -157,7 +158,7 @@ fn a_message_reaches_all_but_those_that_take_nothing() {
         for (peer, result) in results {
             match result {
                 Ok(_) => assert_ne!(peer, stuck, "and for a stranger it waits for a connection"),
-                Err(error) => assert!(matches!(error, TrySendError::Full { peer, .. } if peer == stuck)),
+                Err(error) => assert_matches!(error, TrySendError::Full { peer, .. } if peer == stuck),
             }
         }
         channels[0].close();

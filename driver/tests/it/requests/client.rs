@@ -1,6 +1,6 @@
 //! Answered requests, and the deadlines at each stage of unanswered ones.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::future::{join, join_all};
 use septa_driver::requests::{Refusal, RequestError, RequestOptions};
@@ -123,10 +123,7 @@ fn of_no_time_at_all_nothing_comes() {
             serve(&nodes, &requests[1]);
             let peer = nodes.peer(1);
             let failed = requests[0].request(peer, b"?", Duration::ZERO).await;
-            assert!(
-                matches!(failed, Err(RequestError::TimedOut { .. } | RequestError::NotConnected { .. })),
-                "{failed:?}"
-            );
+            assert_matches!(failed, Err(RequestError::TimedOut { .. } | RequestError::NotConnected { .. }));
             let response = requests[0].request(peer, b"?", Duration::MAX).await;
             assert_eq!(response.unwrap(), "?");
             drop(requests);

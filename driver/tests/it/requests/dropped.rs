@@ -1,6 +1,9 @@
 //! Tasks dropped by the runtime: callers that wait for them are notified.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    assert_matches,
+    sync::{Arc, Mutex},
+};
 
 use futures_util::{
     FutureExt,
@@ -89,8 +92,9 @@ fn without_the_task_what_a_peer_asked_is_cancelled_and_the_protocol_is_free() {
             dropping.drop_tasks();
             asked.cancelled().await;
             let failed = asking.await;
-            assert!(
-                matches!(failed, Err(RequestError::Lost { .. } | RequestError::Refused { .. })),
+            assert_matches!(
+                failed,
+                Err(RequestError::Lost { .. } | RequestError::Refused { .. }),
                 "{mode:?} {failed:?}"
             );
             let again = mode.open(&nodes, 0, RequestOptions::default()).unwrap();
@@ -114,7 +118,7 @@ fn without_the_task_all_is_closed() {
             let drop_tasks = async { dropping.drop_tasks() };
             let (next, ()) = futures_util::future::join(requests[0].next(), drop_tasks).await;
             assert!(next.is_none(), "{mode:?}");
-            assert!(matches!(asking.await, Err(RequestError::Closed { .. })));
+            assert_matches!(asking.await, Err(RequestError::Closed { .. }));
             asked.cancelled().await;
             drop((asked, requests));
         });

@@ -1,6 +1,6 @@
 //! Lost connections, closed handles and stopped nodes.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::future::{join, join3};
 use septa_core::{Identity, PeerId};
@@ -130,7 +130,7 @@ fn closing_wakes_everybody_at_both_ends() {
             let refused = requests[1].request(near, b"f", ENOUGH).await;
             assert_eq!(refused, Err(RequestError::Unsupported { peer: near }));
             // The name is free again.
-            assert!(matches!(mode.open(&nodes, 1, options.clone()), Err(RequestsError::Accept(_))));
+            assert_matches!(mode.open(&nodes, 1, options.clone()), Err(RequestsError::Accept(_)));
             drop(mode.open(&nodes, 0, options).unwrap());
             drop(requests);
         });
@@ -170,7 +170,7 @@ fn whoever_waits_when_the_node_ends_hears_it() {
             let ((asking, nobody), next, ended) =
                 join3(join(asking, nobody), requests[0].next(), nodes.nodes[0].shutdown_gracefully(LONG)).await;
             assert!(ended.unwrap_err().protocols.contains(&protocol));
-            assert!(matches!(asking, Err(RequestError::Closed { .. } | RequestError::Lost { .. })), "{asking:?}");
+            assert_matches!(asking, Err(RequestError::Closed { .. } | RequestError::Lost { .. }));
             assert_eq!(nobody, Err(RequestError::Closed { protocol: protocol.clone() }), "{mode:?}");
             assert!(next.is_none());
             asked.cancelled().await;

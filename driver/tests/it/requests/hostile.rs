@@ -1,6 +1,6 @@
 //! Peers that violate the protocol or stall.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -142,7 +142,7 @@ fn an_answerer_that_breaks_a_rule_and_does_not_read_loses_its_stream() {
             nodes.sleep(Duration::from_secs(1)).await;
             stream.send(&frame(0, 0, b"and you?")).await.unwrap();
             for failed in join_all(asking).await {
-                assert!(matches!(failed, Err(RequestError::Violation { .. })), "{failed:?}");
+                assert_matches!(failed, Err(RequestError::Violation { .. }));
             }
             nodes.sleep(Duration::from_secs(1)).await;
             assert_eq!(stream.send(b"?").await, Err(WriteError::Reset(0x1004)));
@@ -163,7 +163,7 @@ fn a_second_stream_of_a_connection_replaces_the_first() {
         let asked = far.next().await.unwrap();
         let mut second = raw(&nodes, 0, 1, Mode::Many, &frame(0, 0, b"second")).await;
         asked.cancelled().await;
-        assert!(matches!(ended(&mut first).await, Err(ReadError::Reset(_))));
+        assert_matches!(ended(&mut first).await, Err(ReadError::Reset(_)));
         let asked = far.next().await.unwrap();
         assert_eq!(asked.body(), "second");
         asked.respond(b"yes").unwrap();

@@ -1,6 +1,6 @@
 //! Every limit, at the bound and past it.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures_util::{
     FutureExt,
@@ -184,14 +184,15 @@ fn a_message_of_the_maximum_passes_and_one_byte_more_is_refused_at_both_ends() {
             assert_eq!(asking.await.unwrap(), &[8; 1000][..], "{mode:?}");
             // One byte more is not even sent.
             let refused = near.request(peer, &[7; 1001], ENOUGH).await;
-            assert!(
-                matches!(refused, Err(RequestError::TooLong { error, .. }) if (error.len, error.max) == (1001, 1000))
+            assert_matches!(
+                refused,
+                Err(RequestError::TooLong { error, .. }) if (error.len, error.max) == (1001, 1000)
             );
             let asking = ask(&nodes, &near, peer, b"?", ENOUGH);
             let asked = far.next().await.unwrap();
             let refused = asked.respond([8; 1001]);
-            assert!(matches!(refused, Err(RespondError::TooLong(error)) if (error.len, error.max) == (1001, 1000)));
-            assert!(matches!(asking.await, Err(RequestError::Refused { .. })));
+            assert_matches!(refused, Err(RespondError::TooLong(error)) if (error.len, error.max) == (1001, 1000));
+            assert_matches!(asking.await, Err(RequestError::Refused { .. }));
         });
         nodes.end();
     }
@@ -223,7 +224,7 @@ fn an_end_that_takes_less_does_not_take_more_from_one_that_sends_it() {
             let asking = ask(&nodes, &small, near, b"?", ENOUGH);
             large.next().await.unwrap().respond([8; 1001]).unwrap();
             let failed = asking.await;
-            assert!(matches!(failed, Err(RequestError::Violation { .. })), "{mode:?} {failed:?}");
+            assert_matches!(failed, Err(RequestError::Violation { .. }), "{mode:?} {failed:?}");
             if let (Mode::One, Err(RequestError::Violation { error: Violation::Exchange(error), .. })) = (mode, failed)
             {
                 assert_eq!(error, message::Error::TooLong { max: 1000 }.into());
@@ -245,7 +246,7 @@ fn a_reason_that_is_too_long_is_not_sent() {
         let requests = connected(&nodes, Mode::Many, &RequestOptions::default()).await;
         let asking = [b"a", b"b"].map(|body| ask(&nodes, &requests[0], nodes.peer(1), body, ENOUGH));
         let mut asked = taken(&nodes, &requests[1]).await;
-        assert!(matches!(asked.remove(0).refuse(&"x".repeat(1025)), Err(RespondError::TooLong(_))));
+        assert_matches!(asked.remove(0).refuse(&"x".repeat(1025)), Err(RespondError::TooLong(_)));
         asked.remove(0).refuse(&"x".repeat(1024)).unwrap();
         let why: Vec<_> = join_all(asking).await;
         let expected = ["the request was dropped".to_owned(), "x".repeat(1024)]
@@ -293,8 +294,8 @@ fn options_and_names_that_cannot_work_are_refused() {
     let node = &nodes.nodes[0];
     nodes.run(async {
         let broken = options(Config { max_pending: 0, ..Config::default() });
-        assert!(matches!(node.requests("sum", broken), Err(RequestsError::Config(_))));
-        assert!(matches!(node.requests("not a name", RequestOptions::default()), Err(RequestsError::Name(_))));
+        assert_matches!(node.requests("sum", broken), Err(RequestsError::Config(_)));
+        assert_matches!(node.requests("not a name", RequestOptions::default()), Err(RequestsError::Name(_)));
         let peer = Identity::from_ed25519_seed([100; 32]).peer_id();
         node.add_peer(peer, &[], Intent::Dormant).unwrap();
         let requests = node.requests("sum", RequestOptions::default()).unwrap();

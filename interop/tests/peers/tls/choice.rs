@@ -48,6 +48,8 @@ pub(super) async fn a_default_dialer_prefers_tls(program: Program) {
 }
 
 mod kubo {
+    use std::assert_matches;
+
     use septa_core::connection::Security;
 
     use crate::{
@@ -68,7 +70,7 @@ mod kubo {
     #[tokio::test]
     async fn dials_with_tls_except_in_the_other_tests() {
         isolated(within(async {
-            assert!(matches!(chosen_by(Kubo::start_with_tls().await).await, Security::Tls(_)));
+            assert_matches!(chosen_by(Kubo::start_with_tls().await).await, Security::Tls(_));
             assert_eq!(chosen_by(Kubo::start().await).await, Security::Noise);
         }))
         .await;

@@ -1,5 +1,7 @@
 //! How a TLS connection starts and ends.
 
+use std::assert_matches;
+
 use septa_core::{
     Identity, Role,
     connection::{CloseReason, DialSecurity, Security, codes},
@@ -69,5 +71,5 @@ pub(super) async fn a_graceful_close_is_no_error(program: Program, role: Role) {
     pair.echo(1000).await;
     pair.peer.ask(&pair.command("disconnect")).await;
     let reason = pair.connection.closed().await;
-    assert!(matches!(reason, CloseReason::Remote { code: 0 } | CloseReason::Eof), "{reason:?}");
+    assert_matches!(reason, CloseReason::Remote { code: 0 } | CloseReason::Eof);
 }

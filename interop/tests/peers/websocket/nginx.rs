@@ -1,7 +1,7 @@
 //! A node behind nginx. Each case runs under `netns`, where a client has the IP that it dials.
 
 use std::{
-    fs,
+    assert_matches, fs,
     net::{IpAddr, Ipv4Addr},
 };
 
@@ -122,7 +122,7 @@ async fn forged_headers(port: u16) {
     // A malformed frame is blamed on its sender.
     socket.write_all(&[0xff; 16]).await.unwrap();
     let failure = timeout(ANSWER, failures.next()).await.unwrap().unwrap();
-    assert!(matches!(&failure, Event::HandshakeFailed { remote, .. } if ip_of(remote) == RIGHT), "{failure:?}");
+    assert_matches!(&failure, Event::HandshakeFailed { remote, .. } if ip_of(remote) == RIGHT);
 }
 
 over! { WebSocket:

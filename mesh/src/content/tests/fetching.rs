@@ -1,5 +1,7 @@
 //! The order and the pace of requests.
 
+use core::assert_matches;
+
 use super::*;
 
 #[test]
@@ -32,7 +34,7 @@ fn the_listing_of_a_folder_comes_before_its_files() {
     let rig = &mut Rig::fetching(2, &list);
     rig.disk = |job| if job.piece.number == 0 { Some(Outcome::Listing { pieces: 3 }) } else { sound_disk(job) };
     rig.settle(|_, part| honest(&list, part).filter(|_| part != Part::Piece(2)));
-    assert!(matches!(rig.asked_pieces()[..], [49, 0, 1, 2] | [49, 0, 2, 1]));
+    assert_matches!(rig.asked_pieces()[..], [49, 0, 1, 2] | [49, 0, 2, 1]);
     rig.settle(|_, part| honest(&list, part));
     assert_eq!(rig.results(), [Event::Fetched(list)]);
 }
@@ -104,7 +106,7 @@ fn the_fastest_neighbours_are_asked_first_and_every_fourth_is_unknown() {
     rig.fetch(&file(2), Request { from: vec![peer_id(50)], ..Request::default() });
     rig.settle(|_, _| gone());
     let order = Vec::from_iter(rig.asked.iter().map(|(peer, _)| *peer));
-    assert!(matches!(order[..], [50, 5, 2, 4, 3 | 6, 1, 0, 3 | 6]), "{order:?}");
+    assert_matches!(order[..], [50, 5, 2, 4, 3 | 6, 1, 0, 3 | 6], "{order:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Responses, and floods of requests.
 
+use core::assert_matches;
+
 use septa_core::machine::Arrival;
 
 use super::*;
@@ -47,7 +49,7 @@ fn a_changed_file_is_withdrawn_and_reported_once() {
     let rig = &mut Rig::holding(0, &list);
     rig.disk = |_| Some(Outcome::Wrong);
     (0..2).for_each(|piece| _ = rig.ask(0, query(&list, Part::Piece(piece))));
-    assert!(matches!(rig.replies()[..], [(_, Status::Gone, _), (_, Status::Gone, _)]));
+    assert_matches!(rig.replies()[..], [(_, Status::Gone, _), (_, Status::Gone, _)]);
     assert_eq!(rig.results(), [Event::Lost(list.id())]);
 }
 

@@ -1,5 +1,7 @@
 //! The size of the mesh, and backoffs.
 
+use core::assert_matches;
+
 use super::*;
 
 /// Asserts that peer 0 is grafted soon after `seconds`, and not before.
@@ -56,7 +58,7 @@ fn two_dialed_peers_are_grafted_into_a_mesh_of_strangers() {
         s.send(peer, rpc().subscription(NEWS, true));
     }
     s.wait(3 * SECOND);
-    assert!(matches!(s.grafted()[..], [20..25, 20..25]));
+    assert_matches!(s.grafted()[..], [20..25, 20..25]);
 }
 
 /// The largest values overflowed in GHSA-gc42-3jg7-rxr2 and GHSA-xqmp-fxgv-xvq5.

@@ -1,5 +1,7 @@
 //! Signatures, duplicates and forwarding.
 
+use core::assert_matches;
+
 use super::*;
 
 #[test]
@@ -76,7 +78,7 @@ fn attributed(author: u8, seqno: u64) -> Vec<u8> {
 fn an_unsigned_message_is_named_by_its_author_and_forwarded_with_it() {
     let mut s = joined(unsigned(), 6);
     s.send(0, rpc().message(&attributed(AUTHOR, 1)).message(&attributed(AUTHOR, 2)).message(&attributed(1, 1)));
-    assert!(matches!(s.events[0], Event::Message(Message { author: None, seqno: None, .. })), "both are unproved");
+    assert_matches!(s.events[0], Event::Message(Message { author: None, seqno: None, .. }), "both are unproved");
     assert_eq!((s.delivered().len(), s.node.memory().authors), (3, 0));
     assert_eq!(s.got(Sent::Message(attributed(AUTHOR, 2))), [1, 2, 3, 4]);
     assert_eq!(s.got(Sent::Message(attributed(1, 1))), [2, 3, 4]);
@@ -131,7 +133,7 @@ fn a_signed_message_without_a_payload_is_delivered_and_forwarded_except_to_py() 
     let (mut s, message) = (joined(Config::default(), 3), [&fields[..], &[0x2a, 64], &signature].concat());
     s.identify(2, "py-libp2p", &[]);
     s.relay(0, &message);
-    assert!(matches!(&s.events[0], Event::Message(new) if new.data.is_empty() && new.author == Some(peer_id(AUTHOR))));
+    assert_matches!(&s.events[0], Event::Message(new) if new.data.is_empty() && new.author == Some(peer_id(AUTHOR)));
     assert_eq!((s.got(Sent::Message(message)), s.losses()), (vec![1], vec![Loss::Disputed]));
 }
 

@@ -1,5 +1,7 @@
 //! Peer scoring: each term, each threshold, and the limits of its tables.
 
+use core::assert_matches;
+
 use septa_core::{machine::Arrival, testing::swarm};
 
 use super::*;
@@ -258,7 +260,7 @@ fn an_overfull_mesh_keeps_its_four_best_peers() {
         s.send(peer, rpc().graft(NEWS));
     }
     s.wait(SECOND);
-    assert!(matches!(s.mesh()[..], [0, 1, 2, 3, _, 12]), "{:?}", s.mesh());
+    assert_matches!(s.mesh()[..], [0, 1, 2, 3, _, 12], "{:?}", s.mesh());
 }
 
 #[test]

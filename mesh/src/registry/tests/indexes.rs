@@ -1,5 +1,7 @@
 //! Publishing, full and malformed indexes, and saved state.
 
+use core::assert_matches;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -124,7 +126,7 @@ fn the_first_content_and_the_conflict_survive_a_restart() {
         let (mut node, peer) = member(unpaced(), 9);
         peer.serve(&mut node, START, &signed(first, 1, &[release("t@1.0.0", "first")])).unwrap();
         peer.serve(&mut node, START, &signed(second, 2, &[release("t@1.0.0", "second")])).unwrap();
-        assert!(matches!(events(&mut node)[..], [Event::Conflict(_), Event::Released(_)]));
+        assert_matches!(events(&mut node)[..], [Event::Conflict(_), Event::Released(_)]);
         let mut restarted = follower(unpaced(), 9, save(&mut node));
         assert_eq!(restarted.catalogue().search("t")[0].id, artifact("first").id);
         assert_eq!(restarted.catalogue().conflicts(), node.catalogue().conflicts());

@@ -1,7 +1,7 @@
 //! The relay server beside a reference model.
 
 use alloc::vec::Vec;
-use core::{mem, time::Duration};
+use core::{assert_matches, mem, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{
@@ -121,7 +121,7 @@ impl Run {
             let stop = self.relay.opened.pop().unwrap();
             let offer = &self.relay.streams[&stop];
             assert_eq!((offer.peer, &offer.protocol), (target, &STOP));
-            assert!(matches!(Stop::decode(&offer.sent[0]), Ok(Stop::Connect(peer, _)) if peer.id == peer_id(source)));
+            assert_matches!(Stop::decode(&offer.sent[0]), Ok(Stop::Connect(peer, _)) if peer.id == peer_id(source));
             self.circuits.push(Streams { hop, stop, splice: None });
         }
     }

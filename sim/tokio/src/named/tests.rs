@@ -1,4 +1,4 @@
-use std::{fs, future::pending, time::Duration};
+use std::{assert_matches, fs, future::pending, time::Duration};
 
 use septa_core::{AnyError, Identity, ProtocolId, multiaddr::Transport};
 use septa_driver::Node;
@@ -77,7 +77,7 @@ fn a_client_works_during_the_faults_and_after_them() {
             let _ = cx.timeout(SECOND, ping(&cx)).await;
             attempts += 1;
         }
-        assert!(matches!(attempts, 16..=18), "{attempts}");
+        assert_matches!(attempts, 16..=18, "{attempts}");
         assert_eq!(cx.restarts(), 0);
         ping(&cx).await
     });

@@ -1,4 +1,5 @@
 use alloc::{string::ToString, vec};
+use core::assert_matches;
 
 use proptest::prelude::*;
 use zstd_safe::ResetDirective;
@@ -94,7 +95,7 @@ fn a_bomb_stops_at_the_announced_length() {
     // 14 bytes that become 128 KiB, announced as 1000.
     let bomb = message(1000, &run_of_zeros(0x38, 128 * 1024));
     let mut codec = codec();
-    assert!(matches!(codec.decompress(&bomb, MAX), Err(DecompressError::Corrupt { .. })));
+    assert_matches!(codec.decompress(&bomb, MAX), Err(DecompressError::Corrupt { .. }));
     assert_is_small(&mut codec);
     // One that says so itself is not even begun.
     let honest = message(1000, &frame_of(&vec![0; 128 * 1024]));
@@ -115,7 +116,7 @@ fn the_window_that_a_frame_asks_for_costs_nothing() {
     assert_eq!(codec.decompress(&message(1000, &run_of_zeros(0xa8, 1000)), MAX).unwrap(), vec![0; 1000]);
     assert_is_small(&mut codec);
     let error = codec.decompress(&message(1000, &run_of_zeros(0xff, 1000)), MAX).unwrap_err();
-    assert!(matches!(error, DecompressError::Corrupt { .. }), "{error}");
+    assert_matches!(error, DecompressError::Corrupt { .. }, "{error}");
     assert_is_small(&mut codec);
 }
 

@@ -1,7 +1,7 @@
 //! The answering side of a whole protocol, at its limits.
 
 use alloc::{vec, vec::Vec};
-use core::iter;
+use core::{assert_matches, iter};
 
 use super::{super::peer, CANCEL, ERROR, REQUEST, TIMEOUT, at, frame};
 use crate::{
@@ -131,14 +131,14 @@ fn excess_exchanges_are_parked_and_then_refused_unless_one_was_lost() {
     let mut service = Service::new(Mode::Exchange, LIMITS);
     let [first, second] = [0; MAX_OF_PEER].map(|from| service.open(from));
     let offers = ['a', 'b', 'c'].map(|name| service.offer(0, name));
-    assert!(matches!(offers, [Offer::Parked, Offer::Parked, Offer::Refused('c')]));
+    assert_matches!(offers, [Offer::Parked, Offer::Parked, Offer::Refused('c')]);
     let (offer, lost) = service.scheduler.offer(peer(0), 'd', |name| *name == 'a');
     assert!(matches!(offer, Offer::Parked) && lost == ['a']);
     assert!(service.remove(first));
-    assert!(matches!(service.offer(0, 'e'), Offer::Parked), "the slot has passed on");
+    assert_matches!(service.offer(0, 'e'), Offer::Parked, "the slot has passed on");
     assert_eq!(service.scheduler.next_unparked().unwrap().1, 'b');
     assert_eq!(service.scheduler.close(), (vec![second], vec!['d', 'e']));
-    assert!(matches!(service.offer(1, 'f'), Offer::Refused('f')));
+    assert_matches!(service.offer(1, 'f'), Offer::Refused('f'));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The RPC client.
 
 use alloc::{boxed::Box, vec, vec::Vec};
+use core::assert_matches;
 
 use super::*;
 use crate::{
@@ -326,7 +327,7 @@ fn a_response_whose_parts_exceed_the_limit_fails_alone() {
 
     let parts = [0, 1, 0, 0, 0, 9].map(|number| frame(PART, number, b"ab"));
     client.handle_chunk(&mut [parts.concat(), frame(RESPONSE, 0, b""), frame(RESPONSE, 1, b"cd")].concat().into());
-    assert!(matches!(client.poll_answer().unwrap().outcome, Outcome::Refused(_)));
+    assert_matches!(client.poll_answer().unwrap().outcome, Outcome::Refused(_));
     assert_eq!(client.poll_answer().unwrap().outcome, Outcome::Response("abcd".into()));
     assert!(client.peek_transmit().ends_with(&frame(CANCEL, 0, b"")));
     assert_eq!(client.long_responses(), 0);

@@ -1,7 +1,7 @@
 //! The application gets nothing more from a banned peer, also without a poll in between.
 
 use alloc::vec::Vec;
-use core::iter::from_fn;
+use core::{assert_matches, iter::from_fn};
 
 use super::{Crowd, KINDS, Kind, SECOND, Settings, TIMEOUT};
 use crate::{
@@ -65,6 +65,6 @@ fn its_queued_requests_are_not_handled_and_a_taken_one_is_answered() {
 
         crowd.net.wait(TIMEOUT);
         let results = crowd.results(1);
-        assert!(matches!(&results[..], [Ok(()), Err(error)] if error.is_unhandled()), "{kind:?}: {results:?}");
+        assert_matches!(&results[..], [Ok(()), Err(error)] if error.is_unhandled(), "{kind:?}: {results:?}");
     }
 }

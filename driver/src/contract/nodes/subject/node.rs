@@ -1,6 +1,8 @@
 //! Starting and stopping a node, and its connections.
 
-use std::{cell::RefCell, fs, future::poll_fn, path::PathBuf, pin::pin, slice, sync::Arc, time::Duration};
+use std::{
+    assert_matches, cell::RefCell, fs, future::poll_fn, path::PathBuf, pin::pin, slice, sync::Arc, time::Duration,
+};
 
 use septa_core::{
     Multiaddr, PeerId, ProtocolId, Role, connection,
@@ -134,7 +136,7 @@ impl Subject {
                     host.node_mut().add_peer(now, peer, slice::from_ref(addr), Intent::Dormant).unwrap();
                     host.node_mut().connect(now, peer)
                 });
-                assert!(matches!(own, Ok(_) | Err(DialError::AlreadyConnected)), "{own:?}");
+                assert_matches!(own, Ok(_) | Err(DialError::AlreadyConnected));
                 let failure = |event: &host::Event| match event {
                     host::Event::Node(Event::DialFailed { dial, attempts, .. }) if Ok(*dial) == own => {
                         Some(attempts.clone())

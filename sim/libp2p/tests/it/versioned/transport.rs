@@ -1,5 +1,7 @@
 //! The transport, as a `Swarm` sees it.
 
+use std::assert_matches;
+
 use futures::StreamExt;
 use septa::sim::{Context, Failure, Test, plan_of, play};
 
@@ -53,18 +55,18 @@ fn a_listener_reports_its_addresses_and_frees_its_port() {
         let mut swarm = new_swarm(&cx, ping::Behaviour::default())?;
         let listener = swarm.listen_on(ANY.parse()?)?;
         let second = swarm.listen_on(ANY.parse()?);
-        assert!(matches!(second, Err(TransportError::Other(_))), "{second:?}");
+        assert_matches!(second, Err(TransportError::Other(_)));
 
         let mut own = sim::address(&cx, "client");
         own.pop();
         for expected in ["/ip4/127.0.0.1/tcp/4001".parse()?, own] {
             let event = swarm.select_next_some().await;
-            assert!(matches!(&event, SwarmEvent::NewListenAddr { address, .. } if *address == expected), "{event:?}");
+            assert_matches!(&event, SwarmEvent::NewListenAddr { address, .. } if *address == expected);
         }
 
         swarm.remove_listener(listener);
         let event = swarm.select_next_some().await;
-        assert!(matches!(event, SwarmEvent::ListenerClosed { .. }), "{event:?}");
+        assert_matches!(event, SwarmEvent::ListenerClosed { .. });
         swarm.listen_on(ANY.parse()?)?;
         Ok(())
     };

@@ -1,6 +1,7 @@
 //! Names and interfaces.
 
 use std::{
+    assert_matches,
     io::Read,
     net::{ToSocketAddrs, UdpSocket},
 };
@@ -96,7 +97,7 @@ fn getifaddrs_lists_the_addresses_of_the_host() {
         let listed =
             Vec::from_iter(interfaces.iter().map(|it| format!("{} {} {}", it.index.unwrap(), it.name, it.ip())));
         assert_eq!(listed, ["1 lo 127.0.0.1", "1 lo ::1", "2 eth0 10.0.0.2", "2 eth0 fd00::2"]);
-        assert!(matches!(&interfaces[2].addr, if_addrs::IfAddr::V4(address) if address.prefixlen == 16));
+        assert_matches!(&interfaces[2].addr, if_addrs::IfAddr::V4(address) if address.prefixlen == 16);
         assert!(interfaces.iter().all(if_addrs::Interface::is_oper_up));
         Ok(())
     });
