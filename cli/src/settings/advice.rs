@@ -20,7 +20,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("close one or raise max_connections", "try again later"),
     ("raise max_connections", "try again later"),
     ("raise `max_seen` if this rate is expected", "send less"),
-    (", or raise `max_queue_messages`, `max_queue_bytes` and, for long messages, `max_cache_bytes`", ""),
+    (", or raise `max_backlog_bytes` and, for long messages, `max_cache_bytes`", ""),
     ("; `max_queue_messages` and `max_queue_bytes` limit that", ""),
     (", or raise `max_message_len` on all peers", ""),
     (", or raise `max_message_len` if all peers read them", ""),

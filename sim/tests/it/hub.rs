@@ -1,6 +1,7 @@
 //! Clients that do not listen share a topic through one hub.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -11,7 +12,7 @@ use std::{
 use septa_core::{Identity, Multiaddr};
 use septa_driver::{
     Node,
-    mesh::{Mesh, Topic},
+    mesh::{Mesh, Notice, Topic},
 };
 use septa_sim::{LinkOptions, Simulation};
 
@@ -19,6 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 struct Member {
     node: Node,
+    mesh: Mesh,
     topic: Arc<Topic>,
     received: Arc<AtomicUsize>,
 }
@@ -50,9 +52,10 @@ impl Room {
     fn join(&mut self, number: u16) -> Node {
         let identity = Identity::from_ed25519_seed(number.to_be_bytes().repeat(16).try_into().unwrap());
         let node = Node::builder(identity).build(self.simulation.host(&format!("node {number}"))).unwrap();
-        let topic = Arc::new(Mesh::builder(&node).build().unwrap().subscribe("room").unwrap());
+        let mesh = Mesh::builder(&node).build().unwrap();
+        let topic = Arc::new(mesh.subscribe("room").unwrap());
         let received = Arc::new(AtomicUsize::new(0));
-        self.members.push(Member { node: node.clone(), topic: topic.clone(), received: received.clone() });
+        self.members.push(Member { node: node.clone(), mesh, topic: topic.clone(), received: received.clone() });
 
         self.simulation.spawn("reader", async move {
             while topic.recv().await.is_ok() {
@@ -101,4 +104,40 @@ fn a_burst_arrives_whole_if_the_author_and_the_hub_shut_down_at_once() {
         room.simulation.block_on(room.members[member].node.shutdown_gracefully(30 * SECOND)).unwrap().unwrap();
     }
     room.assert_received(2, 30);
+}
+
+#[test]
+fn a_publisher_that_has_not_joined_is_told_of_each_client_that_is_cut_off() {
+    let room = Room::new(8);
+    let _topics = Vec::from_iter(room.members[1..].iter().map(|member| member.mesh.subscribe("prices").unwrap()));
+    room.simulation.run_for(SECOND).unwrap();
+    room.simulation.cut_network();
+
+    let hub = room.members[0].mesh.clone();
+    room.simulation.spawn("publisher", async move {
+        for _ in 0..200 {
+            hub.publish("prices", [0; 10_000]).await.unwrap();
+        }
+    });
+    room.simulation.run_for(120 * SECOND).unwrap();
+    room.simulation.block_on(room.members[0].mesh.shutdown()).unwrap();
+
+    let mut named = BTreeSet::new();
+    while let Some(notice) = room.simulation.block_on(room.members[0].mesh.next_notice()).unwrap() {
+        if let Notice::LossBegan(topic, _, peer) = notice {
+            assert_eq!(&*topic, "prices");
+            named.insert(peer);
+        }
+    }
+    assert_eq!(named, room.members[1..].iter().map(|member| member.node.peer_id()).collect());
+}
+
+#[test]
+fn the_shutdown_of_a_hub_fails_if_it_cuts_off_forwarded_messages() {
+    let room = Room::new(16);
+    (0..30).for_each(|_| room.publish(1, 50_000));
+    room.simulation.cut_network();
+    let error = room.simulation.block_on(room.members[0].node.shutdown_gracefully(SECOND)).unwrap().unwrap_err();
+    let named = BTreeSet::from_iter(error.undelivered.iter().filter_map(|report| report.peer));
+    assert!(room.members[2..].iter().all(|member| named.contains(&member.node.peer_id())), "{error}");
 }

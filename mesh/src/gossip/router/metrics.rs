@@ -32,6 +32,12 @@ impl Gossip {
             }
         }
 
+        for (queued, peers) in self.backlog.iter() {
+            let load = loads.entry(queued.envelope.topic).or_default();
+            load.messages = load.messages.saturating_add(peers);
+            load.bytes = load.bytes.saturating_add(queued.len().saturating_mul(peers));
+        }
+
         for (key, topic) in &self.topics {
             let name = ("topic", &*topic.name);
             let load = loads.remove(key).unwrap_or_default();

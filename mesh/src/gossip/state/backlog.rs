@@ -71,6 +71,11 @@ impl Backlog {
         self.readers.get(&slot).map_or(0, |reader| reader.own)
     }
 
+    /// Returns each message with the number of peers for which it waits.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Queued, usize)> {
+        self.entries.iter().map(|entry| (&entry.message, entry.waiting.len()))
+    }
+
     pub(crate) fn readers(&self) -> PeerSet {
         self.readers.keys().copied().collect()
     }

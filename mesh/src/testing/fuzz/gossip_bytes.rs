@@ -15,6 +15,7 @@ pub fn gossip_bytes(data: &[u8]) {
         max_seen: 8,
         max_unwanted_ids: 2,
         max_queue_messages: 2,
+        max_backlog_bytes: 2048,
         max_cache_bytes: 2048,
         idontwant_len: 1,
         ..Config::default()
@@ -37,6 +38,7 @@ pub fn gossip_bytes(data: &[u8]) {
         let (memory, config, peers) = (node.memory(), node.config(), node.all_peers().count());
         assert!(memory.remote_topics <= peers * config.max_topics_per_peer);
         assert!(memory.unwanted_ids <= peers * config.max_unwanted_ids);
+        assert!(memory.backlog_bytes <= config.max_backlog_bytes);
         assert!(memory.queued_messages <= peers * config.max_queue_messages);
         assert!(memory.backoffs <= config.max_backoffs && memory.seen <= config.max_seen);
         assert!(memory.cache_bytes <= config.max_cache_bytes);

@@ -41,6 +41,7 @@ pub fn gossip_operations(data: &[u8]) {
         max_backoffs: if mode & 64 == 0 { 100 } else { 3 },
         max_topics: TOPICS.len() - usize::from(mode >> 2) % TOPICS.len(),
         max_queue_messages: 3,
+        max_backlog_bytes: 2048,
         max_pending_messages: 3,
         // Longer than any run, so the model never forgets a message.
         seen_time: 10_000 * SECOND,
@@ -108,6 +109,7 @@ impl Run<'_> {
             }
             8 => {
                 link.requests.clear();
+                link.fed.clear();
                 script.reopen(peer);
             }
             9 => script.stall(peer, flag),
@@ -128,6 +130,7 @@ impl Run<'_> {
                 model.guilty.extend((is_early || link.grafted.replace(topic).is_some()).then_some(link.id));
                 link.topics.insert(topic);
                 link.has_announced = true;
+                link.has_asked = true;
                 link.mesh.extend((is_joined || link.told.contains(topic)).then_some(topic));
                 script.send(peer, rpc().subscription(topic.as_bytes(), true).graft(topic.as_bytes()));
             }
@@ -144,6 +147,7 @@ impl Run<'_> {
                 script.send(peer, rpc().ihave(note.topic.as_bytes(), [id]));
             }
             16 => {
+                link.has_asked = true;
                 let earlier = link.requests.iter().filter(|request| **request == note).count();
                 let is_ignored = script.node.penalty(&link.id) >= model.config.ignore_penalty;
                 if model.accepted.contains(&note) && earlier < model.config.max_answers_per_id && !is_ignored {

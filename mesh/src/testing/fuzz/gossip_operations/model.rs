@@ -77,12 +77,29 @@ pub(super) struct ModelLink {
     pub(super) requests: Vec<Note>,
     /// One entry for each copy of another author's message that it can be sent.
     pub(super) allowed: Vec<Note>,
+    /// The messages that it was sent outside the mesh and without a request, on its current stream.
+    pub(super) fed: BTreeSet<Note>,
+    /// Whether it has sent GRAFT or IWANT.
+    pub(super) has_asked: bool,
 }
 
 impl ModelLink {
     pub(super) fn new(id: PeerId, form: IdForm) -> Self {
-        let (topics, told, mesh, grafted, offered, declined, requests, allowed) = Default::default();
-        Self { id, form, has_announced: false, topics, told, mesh, grafted, offered, declined, requests, allowed }
+        Self {
+            id,
+            form,
+            has_announced: false,
+            topics: BTreeSet::new(),
+            told: BTreeSet::new(),
+            mesh: BTreeSet::new(),
+            grafted: BTreeSet::new(),
+            offered: BTreeSet::new(),
+            declined: BTreeMap::new(),
+            requests: Vec::new(),
+            allowed: Vec::new(),
+            fed: BTreeSet::new(),
+            has_asked: false,
+        }
     }
 }
 
@@ -263,8 +280,12 @@ impl Model {
             Sent::Message(encoded) => {
                 let note = Note::from_data(wire::Message::decode(&encoded).unwrap().data);
                 if note.author != OWN {
-                    let allowed = link.allowed.iter().position(|allowed| *allowed == note);
-                    link.allowed.swap_remove(allowed.expect("a copy that the peer must not get"));
+                    // A peer that may have no other source gets one copy, although it is outside the mesh.
+                    let can_be_fed = link.has_asked || self.backoffs.contains_key(&(peer_id, note.topic));
+                    match link.allowed.iter().position(|allowed| *allowed == note) {
+                        Some(index) => _ = link.allowed.swap_remove(index),
+                        None => assert!(can_be_fed && link.fed.insert(note), "a copy that the peer must not get"),
+                    }
                 }
                 assert!(self.accepted.contains(&note) && self.author(note) != Some(peer_id));
                 self.due.remove(&(peer, note));
@@ -289,7 +310,7 @@ impl Model {
             let least = if can_graft { eligible.min(self.config.mesh_low) } else { 0 };
             assert!((least..=self.config.mesh_high).contains(&mesh.len()));
         }
-        assert_eq!([memory.queued_bytes, memory.control_bytes, memory.cache_bytes], [0; 3]);
+        assert_eq!([memory.queued_bytes, memory.backlog_bytes, memory.control_bytes, memory.cache_bytes], [0; 4]);
         assert_eq!([memory.pending_bytes, memory.held_bytes, memory.unwanted_ids], [0; 3]);
     }
 }
