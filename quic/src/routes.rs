@@ -83,7 +83,7 @@ impl Routes {
 
 #[cfg(test)]
 mod tests {
-    use std::{assert_matches, sync::Arc};
+    use std::sync::Arc;
 
     use septa_core::{
         ExpectedPeer, Instant, Seed,
@@ -118,7 +118,7 @@ mod tests {
             }
             connection
         }));
-        assert_matches!(endpoint.poll_event(), Some(EndpointEvent::Received(0)));
+        assert!(matches!(endpoint.poll_event(), Some(EndpointEvent::Received(0))));
         let lens = Vec::from_iter(connections.iter_mut().map(|connection| connection.handle_datagrams(now)));
         let (last, full) = lens.split_last().unwrap();
         assert!(full.iter().all(|len| (MAX_QUEUED * 3 / 4..=MAX_QUEUED).contains(len)) && *last < 20_000, "{lens:?}");

@@ -357,7 +357,7 @@ fn a_message_in_another_format_is_handed_back_and_never_misread() {
 // On tokio, because any panic fails a simulated test.
 #[tokio::test]
 async fn a_panic_in_decoding_fails_only_its_message() -> Result<()> {
-    #[derive(Deserialize)]
+    #[derive(Debug, Deserialize)]
     #[serde(from = "u8")]
     struct Quotient(u8);
 
@@ -390,7 +390,7 @@ async fn the_messages_of_two_peers_are_decoded_at_the_same_time() -> Result<()> 
     static HAS_CHANGED: Condvar = Condvar::new();
 
     /// Whether its decoder has met another.
-    #[derive(Deserialize)]
+    #[derive(Debug, Deserialize)]
     #[serde(from = "u8")]
     struct Meeting(bool);
 

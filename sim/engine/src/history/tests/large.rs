@@ -1,7 +1,5 @@
 //! Histories of thousands of operations, with dozens of unknown outcomes.
 
-use std::assert_matches;
-
 use super::workload::{Counter, Service, UNIQUE, Workload, rng};
 use crate::history::{
     Log, Register, Set,
@@ -61,8 +59,8 @@ fn a_search_gives_up_with_its_last_step() {
     let records = Workload { operations: 50, ..LARGE }.generate::<Counter>(&mut rng(1));
     let problem = Counter::problem(&records, &Vec::from_iter(0..50));
     let mut budget = Budget(usize::MAX);
-    assert_matches!(problem.solve(&mut budget), Verdict::Linearizable);
+    assert!(matches!(problem.solve(&mut budget), Verdict::Linearizable));
 
     let needed = usize::MAX - budget.0;
-    assert_matches!(problem.solve(&mut Budget(needed)), Verdict::GaveUp { .. });
+    assert!(matches!(problem.solve(&mut Budget(needed)), Verdict::GaveUp { .. }));
 }
