@@ -14,7 +14,7 @@ from .release import ROOT, WORK, Block, Page
 
 # The blocks of these pages are parts of examples. The first three pages' examples are built.
 EXCERPTS = re.compile(r"guide/(first-application|your-own-protocol|fuzzing|simulating-libp2p)\.md|from-rust-libp2p")
-# Examples in other workspaces. The gate has not built their dependencies, so only their names are checked.
+# Examples in other workspaces. The gate lacks their dependencies, so only their names are checked here.
 OUTSIDE = ("examples/firmware", "examples/kameo", "examples/raft", "examples/tally")
 # These end by themselves, without arguments.
 EXAMPLES = ("septa/examples/*.rs", "core/examples/*.rs", "*/examples/*/main.rs")

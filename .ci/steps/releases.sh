@@ -10,6 +10,19 @@ run_released() {
     .ci/released run
 }
 
+# Type-checks the examples that have a workspace of their own, because the gate lacks their dependencies.
+released_examples() {
+    local work=$CARGO_TARGET_DIR/released-examples manifest
+    rm -rf "$work/examples"
+    mkdir -p "$work"
+    git archive "$(<.ci/release)" examples/{kameo,raft,tally} | tar -x -C "$work"
+    for manifest in "$work"/examples/*/Cargo.toml; do
+        sed -i -E "s|\.\./\.\./septa|$PWD/septa|; /^(\[workspace\]|members =|workspace =)/d" "$manifest"
+        echo '[workspace]' >>"$manifest"
+        cargo check --manifest-path "$manifest" --target-dir "$work"
+    done
+}
+
 all_released_faults() {
     install_libuv
     build_bindings

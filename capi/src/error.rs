@@ -158,7 +158,7 @@ impl Error {
             (true, _) => ErrorKind::Refused,
         };
         let error = match protocol {
-            // Released programs take the count from the end of the text.
+            // Programs can take the count from the end of the text.
             Some(protocol) if *messages > 0 => {
                 kind.because(format_args!("{cause}; messages on {protocol} that {outcome}: {messages}"))
             }
