@@ -135,7 +135,9 @@ fn a_publisher_that_has_not_joined_is_told_of_each_client_that_is_cut_off() {
 #[test]
 fn the_shutdown_of_a_hub_fails_if_it_cuts_off_forwarded_messages() {
     let room = Room::new(16);
-    (0..30).for_each(|_| room.publish(1, 50_000));
+    room.publish(1, 100);
+    // The hub has written the message, which has not arrived yet.
+    room.simulation.run_for(Duration::from_millis(15)).unwrap();
     room.simulation.cut_network();
     let error = room.simulation.block_on(room.members[0].node.shutdown_gracefully(SECOND)).unwrap().unwrap_err();
     let named = BTreeSet::from_iter(error.undelivered.iter().filter_map(|report| report.peer));

@@ -75,6 +75,9 @@ impl Gossip {
         if let Some(topic) = self.topics.get_mut(&key) {
             topic.supplied[0].insert(slot);
         }
+        if let Some(peer) = self.peers.get_mut(slot) {
+            peer.forwarded.take_if(|forwarded| forwarded.topic == key);
+        }
     }
 
     pub(super) fn stop_feeding(&mut self, key: TopicKey, slot: Slot) {

@@ -2,6 +2,7 @@
 
 mod audit;
 mod dependents;
+mod ending;
 mod explicit;
 mod losses;
 mod membership;
@@ -51,7 +52,7 @@ use super::{
         held::Held,
         implementation::Implementation,
         keys::{IdKey, Keys, TopicKey},
-        peer::{PeerState, Peers},
+        peer::{PeerState, Peers, listens},
         peer_set::{PeerSet, Slot},
         penalty::Departed,
         pending::Pending,
@@ -109,6 +110,8 @@ pub struct Gossip {
     unjudged_senders: Option<BTreeSet<PeerId>>,
     /// Whether the mesh is closed, or its node has begun to shut down.
     is_ending: bool,
+    /// The peers whose streams can still hold forwarded messages that must arrive before the end.
+    unconfirmed: PeerSet,
     /// The numbers of messages that were dropped for each peer since then, until the node is told.
     undelivered: BTreeMap<PeerId, u64>,
     /// By the name of the topic, at most one for each cause.
@@ -191,6 +194,7 @@ impl Gossip {
             pending: Pending::default(),
             unjudged_senders: None,
             is_ending: false,
+            unconfirmed: PeerSet::default(),
             undelivered: BTreeMap::new(),
             losses: BTreeMap::new(),
             cache: Cache::default(),
@@ -315,6 +319,7 @@ impl Protocol for Gossip {
     fn handle_identified(&mut self, _: Instant, id: &PeerId, info: &RemoteInfo) {
         if let Some((_, peer)) = self.peers.iter_mut().find(|(_, peer)| peer.id == *id) {
             peer.implementation = Implementation::of(Some(info));
+            peer.listens = listens(info);
         }
         if let Some(exchange) = &mut self.prune_exchange {
             exchange.set_record(id, info.peer_record());
@@ -329,8 +334,9 @@ impl Protocol for Gossip {
         self.next_undelivered().or_else(|| self.commands.pop_front())
     }
 
-    fn handle_draining(&mut self, _: Instant) {
-        self.is_ending = true;
+    fn handle_draining(&mut self, now: Instant) {
+        self.advance(now);
+        self.begin_ending();
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -447,6 +453,9 @@ impl Machine for Gossip {
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
         self.advance(now);
+        if self.confirm_written(peer.index()) {
+            return;
+        }
         match self.next_control(peer.index()) {
             Some(rpc) => out.write(&rpc),
             None => self.write_messages(peer.index(), out),

@@ -109,17 +109,4 @@ impl Gossip {
         }
         Some(message)
     }
-
-    /// Counts the messages for a peer that are delivered or reported as lost.
-    ///
-    /// These are this node's own messages. Once the mesh ends, no repair follows, so they also include the forwarded
-    /// messages that the peer may get from no other node.
-    pub(super) fn owed_to(&self, slot: Slot) -> usize {
-        let Some(traffic) = self.peers.get(slot).and_then(|peer| peer.traffic.as_ref()) else { return 0 };
-        if self.is_ending && traffic.is_relied_on {
-            traffic.queue.load().messages.saturating_add(self.backlog.len(slot))
-        } else {
-            traffic.queue.own().saturating_add(self.backlog.own(slot))
-        }
-    }
 }

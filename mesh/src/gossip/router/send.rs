@@ -155,6 +155,7 @@ impl Gossip {
                 continue;
             };
             count(&mut self.stats.sent, 1);
+            self.note_written(slot, &message);
 
             let frame = self.without_author(slot, message.envelope.key, &frame).unwrap_or(frame);
             if let Some(peer) = self.peers.get_mut(slot).filter(|peer| peer.can_resume) {

@@ -83,7 +83,7 @@ impl Gossip {
         self.advance(now);
         self.expire_tickets();
         self.unjudged_senders.get_or_insert_default();
-        self.is_ending = true;
+        self.begin_ending();
     }
 
     /// Drops all messages that wait for a verdict, and keeps their senders.

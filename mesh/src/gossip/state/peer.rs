@@ -9,6 +9,7 @@ use alloc::{
 use septa_core::{
     Instant, PeerId, ProtocolId, Role,
     machine::{Arrival, Peer},
+    protocol::identify::RemoteInfo,
 };
 
 use super::{
@@ -70,11 +71,26 @@ pub(crate) struct Traffic {
     pub(crate) is_relied_on: bool,
 }
 
+/// The latest messages that a peer was forwarded while it showed no other source.
+#[derive(Clone, Copy)]
+pub(crate) struct Forwarded {
+    pub(crate) topic: TopicKey,
+    pub(crate) since: Instant,
+    pub(crate) last_at: Instant,
+}
+
+/// Whether the peer has named an address at which others can dial it.
+pub(crate) fn listens(remote: &RemoteInfo) -> bool {
+    !remote.info().listen_addrs.is_empty()
+}
+
 pub(crate) struct PeerState {
     handle: Peer,
     pub(crate) id: PeerId,
     pub(crate) connected_at: Instant,
     pub(crate) is_outbound: bool,
+    pub(crate) listens: bool,
+    pub(crate) forwarded: Option<Forwarded>,
     pub(crate) reads_idontwant: bool,
     pub(crate) implementation: Implementation,
     /// The longest frame that it wants, if it has announced one.
@@ -110,6 +126,8 @@ impl PeerState {
             id: connection_info.id,
             connected_at: now,
             is_outbound: connection_info.role == Role::Dialer,
+            listens: connection_info.info.as_ref().is_some_and(listens),
+            forwarded: None,
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
             implementation,
             max_frame_len: None,

@@ -125,3 +125,15 @@ fn a_node_that_is_ending_owes_forwarded_messages_and_reports_those_that_it_drops
     let cause = septa_core::node::UndeliveredCause::NotTaken;
     assert_eq!(s.commands, [septa_core::machine::Wish::ReportLoss { peer: Some(peer_id(1)), messages: 15, cause }]);
 }
+
+#[test]
+fn a_hub_that_is_ending_owes_the_messages_in_the_stream_of_a_peer_without_another_source() {
+    let mut s = with_stalled(3, 0..0);
+    [0, 2].into_iter().for_each(|peer| s.relay(peer, &sized(0, LEN)));
+    (1..3).for_each(|peer| s.stall(peer, true));
+    s.run(Gossip::handle_draining);
+    assert_eq!([0, 1, 2].map(|peer| s.node.backlog(Some(Peer::new(peer)))), [0, 1, 0]);
+
+    assert!(!s.read_one(1));
+    assert!(s.node.is_flushed());
+}
