@@ -1,7 +1,4 @@
 //! The line that a person is typing. It stays on one row, so that it can be redrawn below each incoming message.
-//!
-//! rustyline does not fit: with concurrent output, version 18 stalls on keys that arrive together, and version 19 needs
-//! a newer Rust.
 
 use std::{collections::VecDeque, mem};
 
