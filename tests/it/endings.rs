@@ -160,7 +160,7 @@ async fn a_broken_upload_fails_the_shutdown_unless_the_application_knows(cx: Con
         let node = client(&cx).await?;
         let mut events = node.events();
         let mut stream = upload(&cx, &node, &server).await?;
-        server.disconnect(&node.peer_id())?;
+        server.disconnect(node.peer_id())?;
         if way != "waiting read" {
             cx.sleep(20 * SECOND).await;
         }
@@ -184,7 +184,7 @@ async fn the_error_of_one_upload_does_not_excuse_another(cx: Context, server: No
     let node = client(&cx).await?;
     let mut seen = upload(&cx, &node, &server).await?;
     let unseen = upload(&cx, &node, &server).await?;
-    server.disconnect(&node.peer_id())?;
+    server.disconnect(node.peer_id())?;
     cx.sleep(20 * SECOND).await;
 
     seen.send(b"more").await.unwrap_err();
@@ -202,7 +202,7 @@ async fn a_response_that_arrives_with_the_close_is_no_loss(cx: Context, server: 
     far.read_chunk().await?;
     far.send(b"thanks").await?;
     far.finish()?;
-    server.disconnect(&node.peer_id())?;
+    server.disconnect(node.peer_id())?;
     cx.sleep(20 * SECOND).await;
 
     assert_eq!(stream.read_all(100).await?, "thanks");

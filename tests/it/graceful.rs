@@ -3,7 +3,7 @@
 use std::{future::pending, time::Duration};
 
 use septa::{
-    Format, Node, ProtocolId, UndeliveredCause,
+    Format, Node, ProtocolId,
     sim::{Context, Test, Transport},
 };
 

@@ -65,7 +65,7 @@ pub(crate) type Quick<H = DefaultHashBuilder> = quick_cache::unsync::Cache<Box<[
 
 /// Uses the standard library's SipHash, to show how much of a difference is due to the hash.
 pub(crate) fn quick_with_siphash(entries: usize) -> Quick<RandomState> {
-    Quick::with(entries, entries as u64, UnitWeighter, RandomState::new(), Default::default())
+    Quick::with(entries as u64, UnitWeighter, RandomState::new(), Default::default())
 }
 
 impl<H: BuildHasher> Subject for Quick<H> {

@@ -29,7 +29,8 @@ impl Host {
         let machine = running.channel(channel)?;
         let peer = parse_peer(peer)?;
 
-        Ok(running.core[machine].try_send(peer, data)?)
+        running.core[machine].try_send(peer, data)?;
+        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use septa_core::{
     Instant, PeerId, ProtocolId, connection,
     host::Event,
     node::{self, UndeliveredCause},
-    testing::{default_provider, hosts::Net, identity},
+    testing::{hosts::Net, identity},
 };
 use septa_driver::{
     Node,
@@ -157,7 +157,13 @@ fn a_node_waits_for_the_calls_and_the_work_of_a_machine_or_reports_them() {
 #[test]
 fn a_host_waits_for_the_calls_and_the_work_of_a_machine_or_reports_them() {
     for (deadline, seen, causes) in ENDINGS {
-        let mut net = Net::new(1, 1, &node::Config::default(), &connection::Config::default(), &default_provider());
+        let mut net = Net::new(
+            1,
+            1,
+            &node::Config::default(),
+            &connection::Config::default(),
+            &(Arc::new(septa_core::crypto::RustCrypto) as _),
+        );
         let leaver = net.hosts[0].run(net.now, Leaver::calling()).unwrap();
         net.hosts[0].shutdown_gracefully(net.now, deadline * SECOND);
         assert!(net.run(ENOUGH, |net| net.events[0].contains(&Event::ShutDown)));

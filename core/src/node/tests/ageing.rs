@@ -180,7 +180,7 @@ fn redials_that_keep_failing_share_a_rate_and_delay_no_other_peer() {
     driver.open(link.id().unwrap(), peer(16));
     assert_eq!(driver.dials[&driver.only_dial()], addr(17), "no pause follows a success");
 
-    Shutdown::default().begin(None, &mut driver.node);
+    Shutdown::default().begin(crate::Instant::NEVER, &mut driver.node);
     driver.fail(driver.only_dial());
     assert_eq!(driver.dials.len(), 1, "no pause delays a shutdown");
 }

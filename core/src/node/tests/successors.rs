@@ -131,7 +131,7 @@ fn the_next_process_of_a_peer_that_is_not_kept_is_dialed_only_for_a_machine() {
 fn the_notice_takes_the_current_connection_last() {
     let mut driver = Driver::new(Config::default());
     let connections = [driver.relayed(circuit(), peer(5)), driver.direct(1, peer(5))];
-    driver.call(|node, _| Shutdown::default().begin(None, node));
+    driver.call(|node, _| Shutdown::default().begin(crate::Instant::NEVER, node));
     assert_eq!(connections.map(|id| driver.sends_notice(id)), [true, false]);
 
     driver.wait(SECOND);

@@ -91,13 +91,13 @@ fn strangers_who_have_gone_are_kept_up_to_the_bound_and_those_that_were_shown_be
 fn a_subscriber_that_is_not_told_who_has_gone_does_not_remember_whom_it_has_seen() {
     for filter in [EventFilter::new().state(PeerState::Established), EventFilter::new().kind(EventKind::Opened)] {
         let mut subscribers = Subscribers::default();
-        let key = subscribers.add(filter, [peer(0)].into());
+        let key = subscribers.add(filter, [peer(0)].into(), 0);
         let mut publish = |event| subscribers.publish(&event, &|_| false, &mut Woken::default());
         for number in 1..100 {
             publish(state(peer(number), PeerState::Established));
             publish(state(peer(number), PeerState::Disconnected));
         }
-        while subscribers.take(key).is_some() {}
+        while subscribers.take(key, &mut Losses::default()).is_some() {}
         let subscriber = &subscribers.subscribers[&key];
         assert!(subscriber.shown.is_empty() && subscriber.behind.is_empty());
     }
@@ -107,7 +107,7 @@ fn a_subscriber_that_is_not_told_who_has_gone_does_not_remember_whom_it_has_seen
 #[test]
 fn strangers_whose_end_is_hidden_do_not_stay_behind() {
     let mut subscribers = Subscribers::default();
-    let key = subscribers.add(EventFilter::new().state(PeerState::Established), BTreeSet::new());
+    let key = subscribers.add(EventFilter::new().state(PeerState::Established), BTreeSet::new(), 0);
     for number in 1..=4 * MAX_WAITING_EVENTS as u16 {
         for now in [PeerState::Established, PeerState::Disconnected] {
             subscribers.publish(&state(peer(number), now), &|_| false, &mut Woken::default());
