@@ -40,7 +40,6 @@ pub mod adapter;
 mod blocking;
 mod broadcast;
 mod budget;
-#[cfg(feature = "dht")]
 mod calls;
 pub mod channel;
 #[cfg(feature = "cluster")]

@@ -32,6 +32,7 @@ cases! {
     the_error_of_one_upload_does_not_excuse_another
     a_response_that_arrives_with_the_close_is_no_loss
     a_lost_response_does_not_fail_a_later_shutdown
+    a_shutdown_waits_for_a_ping
     a_node_ends_with_its_last_object
     a_dropped_channel_keeps_its_node_until_it_has_delivered
     a_server_outlives_its_handle
@@ -226,6 +227,16 @@ async fn a_lost_response_does_not_fail_a_later_shutdown(cx: Context, server: Nod
 
     server.shutdown_gracefully(DEADLINE).await?;
     assert!(std::iter::from_fn(|| unread.try_next()).any(|event| event.is_loss()));
+    Ok(())
+}
+
+async fn a_shutdown_waits_for_a_ping(cx: Context, server: Node) -> Result<()> {
+    for deadline in [DEADLINE, Duration::from_millis(1)] {
+        let node = client(&cx).await?;
+        let connection = node.connection(&server.peer_id()).unwrap();
+        let (ping, shutdown) = tokio::join!(connection.ping(), node.shutdown_gracefully(deadline));
+        assert_eq!([ping.is_ok(), shutdown.is_ok()], [deadline == DEADLINE; 2]);
+    }
     Ok(())
 }
 

@@ -31,6 +31,9 @@ pub(crate) trait Owner: Send + Sync {
     /// Whether the connection's node gives its application no new stream, because it shuts down. Takes no lock.
     fn refuses_work(&self) -> bool;
 
+    /// Makes a shutdown of the connection's node wait for a call of the application, until the result is dropped.
+    fn begin_call(&self, protocol: ProtocolId) -> Option<Box<dyn Send + Sync>>;
+
     /// Handles the results of an operation on the connection.
     fn notify(&self, connection: &Arc<Shared>, report: Report);
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use septa_core::{
-    ConnectionId, Instant, Multiaddr, PeerId,
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     node::{Circuit, Event, Path},
 };
 
@@ -26,6 +26,9 @@ pub(crate) trait Supervisor: Send + Sync {
 
     /// Whether a shutdown has begun. Takes no lock.
     fn refuses_work(&self) -> bool;
+
+    /// See [`Owner::begin_call`].
+    fn begin_call(self: Arc<Self>, protocol: ProtocolId) -> Option<Box<dyn Send + Sync>>;
 
     /// Passes an event to the application.
     fn report(&self, event: &Event);
@@ -91,6 +94,14 @@ impl Owner for Membership {
             Origin::Node(node, _) => node.refuses_work(),
             Origin::Circuit(origin) => origin.0.refuses_work(),
             Origin::Dialer | Origin::Listener(_) => false,
+        }
+    }
+
+    fn begin_call(&self, protocol: ProtocolId) -> Option<Box<dyn Send + Sync>> {
+        match &self.origin {
+            Origin::Node(node, _) => node.clone().begin_call(protocol),
+            Origin::Circuit(origin) => origin.0.clone().begin_call(protocol),
+            Origin::Dialer | Origin::Listener(_) => None,
         }
     }
 

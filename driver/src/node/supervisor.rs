@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use septa_core::{
-    ConnectionId, Multiaddr, PeerId,
+    ConnectionId, Multiaddr, PeerId, ProtocolId,
     node::{Component, Event},
 };
 
-use super::shared::NodeShared;
+use super::{Node, shared::NodeShared};
 use crate::{
     connection::{Handle, Report, Shared, Stream, Wire},
     endpoint::{ListenerStatus, Supervisor},
@@ -48,6 +48,10 @@ impl Supervisor for NodeShared {
 
     fn refuses_work(&self) -> bool {
         self.incoming.refuses_work()
+    }
+
+    fn begin_call(self: Arc<Self>, protocol: ProtocolId) -> Option<Box<dyn Send + Sync>> {
+        Some(Box::new(Node::for_task(self).begin_call(protocol).ok()?))
     }
 
     fn report(&self, event: &Event) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use septa_core::{
     connection::CloseReason,
-    protocol::{identify, perf},
+    protocol::{identify, perf, ping},
     services::Services,
 };
 
@@ -24,6 +24,7 @@ impl Connection {
     /// # Errors
     /// See [`PingError`].
     pub async fn ping(&self) -> Result<Duration, PingError> {
+        let _call = self.handle().shared().owner.begin_call(ping::PROTOCOL);
         self.handle().shared().ping().await
     }
 
@@ -38,6 +39,7 @@ impl Connection {
     /// # Errors
     /// See [`IdentifyError`].
     pub async fn identify(&self) -> Result<identify::Received, IdentifyError> {
+        let _call = self.handle().shared().owner.begin_call(identify::PROTOCOL);
         self.handle().shared().identify().await
     }
 
@@ -85,6 +87,7 @@ impl Connection {
         download: u64,
         progress: impl FnMut(perf::Progress),
     ) -> Result<perf::Report, PerfError> {
+        let _call = self.handle().shared().owner.begin_call(perf::PROTOCOL);
         super::perf::perf(self, upload, download, progress).await
     }
 }
