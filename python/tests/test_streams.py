@@ -137,6 +137,7 @@ async def test_data_written_just_before_the_node_closes_arrives(dropped: bool) -
         async with septa.Node(drain_timeout_ms=10_000) as node:
             stream = await node.open(server.addresses[0], PROTOCOL)
             await stream.write(bytes(QUOTA // 2))
+            stream.finish()
             if dropped:
                 del stream
         assert await received.get() == bytes(QUOTA // 2)

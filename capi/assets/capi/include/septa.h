@@ -317,8 +317,8 @@ int septa_timeout_ms(septa_host *host, uint64_t now);
  * have read all its data. So end whatever would last for ever, such as a long poll or a subscription.
  * Then it delivers what was sent, and closes all connections. SEPTA_DROPPED and SEPTA_UNDELIVERED report what is left,
  * and name its protocol. Only those events tell of a loss, now or earlier: SEPTA_STOPPED comes in any case.
- * Of several calls, the earliest deadline counts. No event need follow an earlier SEPTA_BLOCKED of a channel or a topic.
- * septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
+ * Of several calls, the earliest deadline counts. No event need follow an earlier SEPTA_BLOCKED of a channel or a
+ * topic. septa_receive, septa_read and septa_take_returned return what is left, also after SEPTA_STOPPED. */
 int septa_shutdown_gracefully(septa_host *host, uint64_t now, uint64_t ms);
 
 /* ---- Sockets that the library keeps. Only on Unix. ---- */
