@@ -32,6 +32,7 @@ cases! {
     the_error_of_one_upload_does_not_excuse_another
     a_response_that_arrives_with_the_close_is_no_loss
     a_lost_response_does_not_fail_a_later_shutdown
+    a_busy_reader_of_a_dropped_channel_is_no_loss
     a_shutdown_waits_for_a_ping
     a_node_ends_with_its_last_object
     a_dropped_channel_keeps_its_node_until_it_has_delivered
@@ -228,6 +229,16 @@ async fn a_lost_response_does_not_fail_a_later_shutdown(cx: Context, server: Nod
     server.shutdown_gracefully(DEADLINE).await?;
     assert!(std::iter::from_fn(|| unread.try_next()).any(|event| event.is_loss()));
     Ok(())
+}
+
+async fn a_busy_reader_of_a_dropped_channel_is_no_loss(cx: Context, server: Node) -> Result<()> {
+    let inbox = server.channel("jobs")?;
+    let node = client(&cx).await?;
+    node.channel("jobs")?.send(server.peer_id(), "one").await?;
+    cx.sleep(60 * SECOND).await;
+
+    assert!(inbox.recv().await.is_some());
+    Ok(node.shutdown_gracefully(DEADLINE).await?)
 }
 
 async fn a_shutdown_waits_for_a_ping(cx: Context, server: Node) -> Result<()> {

@@ -384,7 +384,8 @@ impl Channel {
 
     /// Closes the channel for all its handles. When this returns, the channel can be opened again.
     ///
-    /// Accepted messages are still delivered, or reported. Waiting senders and receivers are woken.
+    /// Accepted messages are still delivered, or reported. A peer that has received them gets the time of
+    /// [`keep`](ChannelOptions::keep) to take them. Waiting senders and receivers are woken.
     /// Peers that send are told that their messages are no longer accepted.
     ///
     /// If the channel is opened again, its messages for a peer wait for those of this one, and its

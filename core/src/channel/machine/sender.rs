@@ -471,7 +471,7 @@ impl Sender {
         }
         if elsewhere.is_none() && (self.last_bytes.is_some() || self.outbox.is_finished()) {
             self.last_bytes = Some(0);
-            return self.await_last_receipt(turn.io, stream);
+            return self.await_last_receipt(turn, stream);
         }
         elsewhere
     }

@@ -30,7 +30,7 @@ const MAX_WINDOW: usize = 16 * 1024 * 1024;
 const MAX_UNACKNOWLEDGED: u64 = 256 * 1024;
 /// Receipts that are read in one turn. Then the other peers get theirs.
 const RECEIPTS_PER_TURN: usize = 64;
-/// How long a sender that is leaving waits for a peer that has all its messages and takes none.
+/// How long a sender that is leaving its connection waits for a peer that has all its messages and takes none.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same once the peer has taken one in that time, and so is slow and not idle.
 const SLOW_TAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,6 +59,8 @@ pub(super) struct Link {
     greeting: Bytes,
     /// Set once this half is finished: when to check whether the peer still takes messages.
     leaves_at: Option<Instant>,
+    /// Until when a closed channel waits for a peer that has all messages, if their connection stays open.
+    kept_until: Instant,
     has_more_receipts: bool,
 }
 
@@ -79,6 +81,7 @@ impl Link {
             rejected_until: 0,
             greeting: Bytes::new(),
             leaves_at: None,
+            kept_until: Instant::EPOCH,
             has_more_receipts: false,
         }
     }
@@ -246,17 +249,23 @@ impl Sender {
     }
 
     /// Finishes a stream that has taken its last message, and waits for the peer's application to take them.
-    pub(super) fn await_last_receipt(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<End> {
+    pub(super) fn await_last_receipt(&mut self, turn: &mut Turn<'_, '_>, stream: StreamId) -> Option<End> {
+        let io = &mut *turn.io;
         let Some(session) = self.session.as_ref().filter(|_| self.outbox.unacknowledged() > 0) else {
             return Some(End::Graceful);
         };
         // A full inbox leaves the rest in the stream, so receipts cannot tell an idle reader from a line that is down.
         let has_all = session.last.received == self.outbox.sent_in_session()
             || (session.last.waiting() > 0 && io.transport.confirm_arrival(stream));
+        // A reader that is only busy must not cost a program its messages because the program has dropped the handle.
+        let is_kept = self.outbox.is_finished() && io.now < self.link.kept_until && !io.transport.is_closing(stream);
         match self.link.leaves_at {
-            None => io.transport.finish(stream),
+            None => {
+                self.link.kept_until = io.now.saturating_add(turn.setup.options.keep);
+                io.transport.finish(stream);
+            }
             Some(at) if io.now < at => return None,
-            Some(_) if has_all && !io.transport.has_shutdown_begun() => return Some(End::NotTaken),
+            Some(_) if has_all && !is_kept && !io.transport.has_shutdown_begun() => return Some(End::NotTaken),
             Some(_) => {}
         }
         self.link.leaves_at = Some(io.now.saturating_add(TAKE_TIMEOUT));
