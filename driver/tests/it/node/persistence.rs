@@ -1,7 +1,6 @@
 //! What a node remembers between two runs.
 
 use std::{
-    assert_matches,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -150,7 +149,7 @@ fn a_second_node_on_the_same_file_is_refused_and_a_corrupt_one_is_set_aside() {
     std::fs::write(&path, "{\"version\": 1, not json").unwrap();
     let mut nodes = Nodes::new(calm(), 1);
     let storage = Arc::new(FileStorage::open(&path).unwrap());
-    assert_matches!(FileStorage::open(&path), Err(StorageError::Locked { .. }));
+    assert!(matches!(FileStorage::open(&path), Err(StorageError::Locked { .. })));
     let identity = Identity::from_ed25519_seed([50; 32]);
     let node = Node::builder(identity).storage(storage).build(nodes.hosts[0].clone()).unwrap();
     let (set_aside, why) = node.recollection().set_aside.clone().unwrap();
