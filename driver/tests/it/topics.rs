@@ -256,24 +256,24 @@ fn a_mesh_that_ends_with_its_topic_leaves_no_backoff() {
 }
 
 #[test]
-fn the_latest_256_notices_are_kept() {
-    for count in [256, 257] {
-        let star = Star::new(2);
-        let config = gossip::Config { signing: gossip::Signing::Unsigned, max_topics: count, ..Default::default() };
-        let mesh = star.builder(0).gossip(config).build().unwrap();
-        let signer = star.mesh(1);
-        let topics = Vec::from_iter((0..count).map(|number| mesh.subscribe(&number.to_string()).unwrap()));
-        star.wait(3 * SECOND);
-        for topic in &topics {
-            assert_eq!(star.run(signer.publish(topic.name(), "x")), Ok(1));
-        }
-        star.wait(3 * SECOND);
-        for topic in &topics[count - 256..] {
-            let loss = Notice::LossBegan(topic.name().into(), gossip::Loss::SigningDiffers, star.nodes[1].peer_id());
-            assert_eq!(star.run(mesh.next_notice()), Some(loss));
-        }
-        assert_eq!(mesh.next_notice().now_or_never(), None);
+fn unread_notices_of_losses_are_all_kept() {
+    const COUNT: usize = 300;
+    let star = Star::new(2);
+    let config = gossip::Config { signing: gossip::Signing::Unsigned, max_topics: COUNT, ..Default::default() };
+    let mesh = star.builder(0).gossip(config).build().unwrap();
+    let signer = star.mesh(1);
+    let topics = Vec::from_iter((0..COUNT).map(|number| mesh.subscribe(&number.to_string()).unwrap()));
+    star.wait(3 * SECOND);
+    for topic in &topics {
+        assert_eq!(star.run(signer.publish(topic.name(), "x")), Ok(1));
     }
+
+    star.wait(3 * SECOND);
+    for topic in &topics {
+        let loss = Notice::LossBegan(topic.name().into(), gossip::Loss::SigningDiffers, star.nodes[1].peer_id());
+        assert_eq!(star.run(mesh.next_notice()), Some(loss));
+    }
+    assert_eq!(mesh.next_notice().now_or_never(), None);
 }
 
 #[test]
