@@ -177,10 +177,12 @@ async fn settings_that_go_around_the_closure_fail_the_build() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_without_an_ip_share_no_limit_of_a_network() -> Result<()> {
     let server = echo_server().await?;
+    let mut clients = Vec::new();
     for _ in 0..100 {
         let (client, dialed) = client_of(&server, plain).await?;
         assert_echoes(&client, client.keep(format!("/memory/1/p2p/{}", server.peer_id()))?, 1).await?;
         assert_eq!(dialed.lock().unwrap().len(), 1);
+        clients.push(client);
     }
     assert_eq!(server.connected_peers().len(), 100);
     Ok(())

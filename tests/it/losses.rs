@@ -10,6 +10,8 @@ use septa_driver::node::{Subscription, UndeliveredCause as Cause};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PROTOCOL: &str = "/test/1";
+/// The code with which a shutdown closes its connections.
+const SHUTDOWN_CODE: u32 = 0x1006;
 
 /// Makes a test of each case, which gets the context of a client and the node of its server.
 macro_rules! cases {
@@ -40,10 +42,10 @@ cases! {
     a_drop_that_arrives_with_the_agreement_on_the_protocol_is_reported
     a_refusal_of_written_data_is_reported_unless_a_call_has_returned_it
     neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload
-    a_shutdown_under_uploads_that_were_read_is_no_loss
-    a_shutdown_under_an_unread_upload_is_reported
+    a_close_under_uploads_that_were_read_is_no_loss
+    a_close_under_an_unread_upload_is_reported
     many_uploads_that_were_read_do_not_hide_an_unread_one
-    an_upload_that_is_never_accepted_is_reported_at_both_ends
+    an_upload_that_is_never_accepted_fails_the_shutdown
     the_receiver_reports_an_unaccepted_upload_whose_sender_has_left
     an_upload_that_is_dropped_after_its_sender_has_left_is_reported_only_if_it_is_unread
     a_handler_that_succeeds_without_reading_or_responding_is_reported
@@ -119,16 +121,21 @@ async fn reopened_channels_deliver_in_order(cx: Context, server: Node) -> Result
 
 async fn a_drop_without_finish_is_reported_only_if_it_cuts_data_off(cx: Context, server: Node) -> Result<()> {
     let mut events = cx.node().events();
-    for (len, is_reset, reports) in [(10, false, 0), (400_000, true, 0), (400_000, false, 1)] {
+    let cases = [(10, true, false, 0), (10, false, false, 1), (400_000, false, true, 0), (400_000, false, false, 1)];
+    for (len, is_answered, is_reset, reports) in cases {
         let (mut near, mut far) = stream(&cx, &server).await?;
         near.send(&vec![7; len]).await?;
         cx.sleep(3 * SECOND).await;
+        if is_answered {
+            far.send(b"!").await?;
+            near.read_chunk().await?;
+        }
         if is_reset {
             near.reset(0);
         }
         drop(near);
 
-        assert_eq!(losses(&cx, &mut events).await.len(), reports, "{len} bytes");
+        assert_eq!(losses(&cx, &mut events).await.len(), reports, "{len} bytes, answered: {is_answered}");
         if len == 10 {
             assert_eq!(far.read_chunk().await?.unwrap().len(), len);
         }
@@ -400,8 +407,8 @@ async fn neither_unread_input_nor_a_close_hides_the_rejection_of_an_upload(cx: C
     Ok(())
 }
 
-/// Shuts the server down while it holds finished uploads, and returns the client's reports.
-async fn shut_down_under_uploads(cx: &Context, server: &Node, are_read: &[bool]) -> Result<Vec<Cause>> {
+/// Closes the connection as a shutdown does while the server holds finished uploads, and returns the client's reports.
+async fn close_under_uploads(cx: &Context, server: &Node, are_read: &[bool]) -> Result<Vec<Cause>> {
     let mut events = cx.node().events();
     let mut held = Vec::new();
     for (number, is_read) in are_read.iter().enumerate() {
@@ -419,25 +426,24 @@ async fn shut_down_under_uploads(cx: &Context, server: &Node, are_read: &[bool])
     }
 
     cx.sleep(SECOND / 10).await;
-    // No upload has a response, so the deadline cuts off their streams.
-    server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
+    server.connection(&cx.node().peer_id()).unwrap().close(SHUTDOWN_CODE);
     Ok(losses(cx, &mut events).await)
 }
 
-async fn a_shutdown_under_uploads_that_were_read_is_no_loss(cx: Context, server: Node) -> Result<()> {
-    assert_eq!(shut_down_under_uploads(&cx, &server, &[true; 31]).await?, []);
+async fn a_close_under_uploads_that_were_read_is_no_loss(cx: Context, server: Node) -> Result<()> {
+    assert_eq!(close_under_uploads(&cx, &server, &[true; 31]).await?, []);
     Ok(())
 }
 
-async fn a_shutdown_under_an_unread_upload_is_reported(cx: Context, server: Node) -> Result<()> {
-    assert_eq!(shut_down_under_uploads(&cx, &server, &[true, false]).await?, [Cause::Broken]);
+async fn a_close_under_an_unread_upload_is_reported(cx: Context, server: Node) -> Result<()> {
+    assert_eq!(close_under_uploads(&cx, &server, &[true, false]).await?, [Cause::Broken]);
     Ok(())
 }
 
 async fn many_uploads_that_were_read_do_not_hide_an_unread_one(cx: Context, server: Node) -> Result<()> {
     let mut are_read = [true; 50];
     are_read[34] = false;
-    assert_eq!(shut_down_under_uploads(&cx, &server, &are_read).await?, [Cause::Broken]);
+    assert_eq!(close_under_uploads(&cx, &server, &are_read).await?, [Cause::Broken]);
     Ok(())
 }
 
@@ -451,16 +457,14 @@ fn count_unread(events: &mut Subscription) -> usize {
     std::iter::from_fn(|| events.try_next()).filter(|event| matches!(event, Event::Unread { .. })).count()
 }
 
-async fn an_upload_that_is_never_accepted_is_reported_at_both_ends(cx: Context, server: Node) -> Result<()> {
-    let mut events = cx.node().events();
-    let mut server_events = server.events();
+async fn an_upload_that_is_never_accepted_fails_the_shutdown(cx: Context, server: Node) -> Result<()> {
     let _incoming = server.accept(septa::ProtocolId::from_static(PROTOCOL))?;
     upload(&cx, &server).await?;
     cx.sleep(SECOND).await;
 
-    assert_eq!(server.shutdown_gracefully(5 * SECOND).await.unwrap_err().unread, 1);
-    assert_eq!(losses(&cx, &mut events).await, [Cause::Broken]);
-    assert_eq!(count_unread(&mut server_events), 1);
+    let error = server.shutdown_gracefully(5 * SECOND).await.unwrap_err();
+    assert_eq!(error.protocols, [septa::ProtocolId::from_static(PROTOCOL)]);
+    assert_eq!(error.undelivered[0].peer, Some(cx.node().peer_id()));
     Ok(())
 }
 

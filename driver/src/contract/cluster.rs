@@ -12,7 +12,7 @@ use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
     spawned::spawn,
-    world::{LONG, clean_up, identity},
+    world::{LONG, clean_up, cut_off_calls, identity},
 };
 use crate::{
     cluster::{
@@ -158,7 +158,7 @@ pub async fn a_shutdown_of_the_node_wakes_every_caller(ends: &Ends) {
     let (waiter, mut events) = (spawn(&*ends.dialer, "waiter", waiter), cluster.events());
     let reader = spawn(&*ends.dialer, "reader", async move { while events.next().await.is_some() {} });
     ends.pause().await;
-    end(&all).await;
+    cut_off_calls(&all[0].node).await;
     assert_eq!(join(waiter, reader).await, (Some(Ok(1)), Some(())));
     assert_eq!(cache.put("sku", "late").await, Err(Error::Closed));
     assert_eq!(cluster.state().set("key", "late"), Err(Error::Closed));

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::{
     ends::{Ends, any_addr},
     polled::polled,
-    world::{LONG, clean_up, identity, pattern},
+    world::{LONG, clean_up, cut_off_calls, identity, pattern},
 };
 use crate::{
     content::{Content, ContentError, ContentId, PIECE_SIZE},
@@ -105,7 +105,7 @@ pub async fn a_shutdown_ends_every_call_and_unlocks_the_store(ends: &Ends) {
     let (alice, bob, id) = pair(ends).await;
     let fetch = alice.files.fetch(ContentId::of(b"unknown")).patience(LONG).keep();
     let calls = join3(fetch, alice.files.copies(id, 1), alice.files.lost(id));
-    let ((fetched, copied, lost), ()) = join(calls, alice.end()).await;
+    let ((fetched, copied, lost), ()) = join(calls, cut_off_calls(&alice.node)).await;
     for result in [fetched.map(drop), copied, lost, alice.files.add(alice.at("out")).await.map(drop)] {
         assert_matches!(result, Err(ContentError::Closed));
     }

@@ -14,7 +14,7 @@ use septa_core::{Instant, PeerId};
 
 use super::{
     ends::{Ends, any_addr},
-    world::{clean_up, identity},
+    world::{clean_up, cut_off_calls, identity},
 };
 use crate::{
     dht::{Config, Dht, Error, Key, Mode, Record, Store, StoreId, Validator, Values},
@@ -75,7 +75,7 @@ pub async fn a_shutdown_ends_every_query(ends: &Ends) {
     assert_eq!((found, waited), (vec![Err(Error::Closed); 4], Err(Error::Closed)));
 
     let dht = Dht::join(&node, "test").unwrap();
-    assert_eq!(join(dht.provide(Key::sha256(b"a")), end(&[node])).await.0, Err(Error::Closed));
+    assert_eq!(join(dht.provide(Key::sha256(b"a")), cut_off_calls(&node)).await.0, Err(Error::Closed));
     assert_eq!(dht.get(Key::sha256(b"a")).await, Err(Error::Closed));
     assert_eq!(dht.closest(Key::sha256(b"a")).await, Err(Error::Closed));
 }

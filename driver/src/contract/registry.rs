@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::{
     ends::{Ends, any_addr},
-    world::{LONG, clean_up, identity},
+    world::{LONG, clean_up, cut_off_calls, identity},
 };
 use crate::{
     content::{Content, ContentBuilder},
@@ -126,7 +126,13 @@ pub async fn the_catalogue_outlasts_a_shutdown_that_wakes_every_caller(ends: &En
     assert_eq!(alice.publish(&team, "tool@1.0.0", "first").await.unwrap(), tool);
     assert_eq!(alice.files.stored_bytes(), stored);
 
-    let ended =
-        join5(team.next(), team.next_notice(), team.synced(), team.wait_for_copies(&tool, 1), alice.end()).await;
+    let ended = join5(
+        team.next(),
+        team.next_notice(),
+        team.synced(),
+        team.wait_for_copies(&tool, 1),
+        cut_off_calls(&alice.node),
+    )
+    .await;
     assert_matches!(ended, (None, None, Err(RegistryError::Closed), Err(RegistryError::Closed), ()));
 }

@@ -218,3 +218,11 @@ pub(super) async fn clean_up(node: &Node) {
     assert!(node.runtime().now() < start.saturating_add(LONG), "the test still has work: {outcome:?}");
     assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, 0));
 }
+
+/// Shuts a node down under calls that never end, and checks that it reports them and that nothing is left of it.
+#[cfg(any(feature = "cluster", feature = "mesh"))]
+pub(super) async fn cut_off_calls(node: &Node) {
+    let error = node.shutdown_gracefully(MOMENT).await.unwrap_err();
+    assert!(error.undelivered.iter().any(|loss| loss.cause == crate::node::UndeliveredCause::StillCalling), "{error}");
+    clean_up(node).await;
+}

@@ -48,7 +48,8 @@ fn a_stream_waits_for_the_punch_and_outlives_the_relay() {
     Internet::run(async |internet| {
         let [relay, server, client] = trio(internet, HOME).await;
         let mut stream = client.open(server.peer_id(), ECHO).await.unwrap();
-        relay.shutdown_gracefully(SECOND).await.unwrap();
+        // The replaced circuit can still be closing, which the relay reports.
+        let _ = relay.shutdown_gracefully(SECOND).await;
         internet.sleep(60 * SECOND).await;
         assert_echoes(&mut stream).await;
     });

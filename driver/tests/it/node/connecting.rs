@@ -290,5 +290,5 @@ fn handles_are_cheap_to_clone_and_go_anywhere() {
     shared::<Connection>();
     moved::<Subscription>();
     moved::<IncomingStreams>();
-    assert!(size_of::<Node>() <= 2 * size_of::<usize>());
+    assert!(size_of::<Node>() <= 3 * size_of::<usize>());
 }

@@ -175,7 +175,7 @@ fn a_handler_that_misses_the_deadline_is_cancelled_and_reported() {
     };
     let (response, stopped) = world.run(join(ask(&client, &address, b"x"), stop));
     assert!(response.is_err());
-    assert_eq!(stopped.unwrap_err().undelivered[0].cause, UndeliveredCause::StillRunning);
+    assert_eq!(stopped.unwrap_err().undelivered[0].cause, UndeliveredCause::StillOpen);
     assert!(world.simulation.now().as_nanos() < 4_000_000_000);
     world.end();
 }

@@ -104,7 +104,7 @@ fn a_host_that_works_on_after_its_return() {
             Ok(())
         }),
         named("with a node", |_| async {
-            septa_tokio::start().await?;
+            septa_tokio::start().await?.bind("0.0.0.0:7000").await?;
             Ok(())
         }),
     ];
