@@ -43,9 +43,10 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// loss is reported, too. Dropping a download cancels it, if its request had at most 4 KiB: the peer's writes fail after
 /// at most 64 KiB more, and a Septa peer sees [`cancelled`](Self::cancelled) at once.
 ///
-/// A Septa peer tells the sender if it drops the stream unfinished with unread data, or shuts down without reading it. The
+/// A Septa peer tells the sender if it drops the stream unfinished with unread data. The
 /// sender learns of that only while it is connected, and for about 8 s after the data of a dropped stream has arrived. Otherwise
 /// the receiver reports [`Unread`](septa_core::node::Event::Unread). It also does if it finishes its half without a response.
+/// A shutdown of the receiver waits until the data is read, and otherwise fails.
 ///
 /// To cancel at once and without a report, call [`reset`](Self::reset). To learn whether the data has arrived, await
 /// [`confirmed`](Self::confirmed). To be sure that the peer has read it, finish, then read its response. A peer can finish its own half without reading.

@@ -208,7 +208,7 @@ fn a_dead_peer_does_not_delay_a_shutdown_to_its_deadline() {
 }
 
 #[test]
-fn an_endless_writer_does_not_prolong_a_close_and_loses_nothing() {
+fn an_endless_writer_does_not_prolong_a_close_and_its_cut_upload_is_reported() {
     let mut upload = Upload::new(100_000, 5000, FAST);
     let mut written = 100_000;
     upload.close(0);
@@ -217,7 +217,7 @@ fn an_endless_writer_does_not_prolong_a_close_and_loses_nothing() {
         upload.run(1);
     }
     assert!(upload.pair.dialer.connection.is_closed());
-    assert_eq!((upload.read, upload.loss()), (written, None));
+    assert_eq!((upload.read, upload.loss()), (written, Some(UndeliveredCause::Broken)));
 }
 
 #[test]

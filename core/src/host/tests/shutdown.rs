@@ -240,10 +240,13 @@ fn with_whole_upload(is_read: bool) -> (Net, StreamId) {
 }
 
 #[test]
-fn a_shutdown_tells_the_sender_of_an_unread_upload() {
+fn a_close_tells_the_sender_of_an_unread_upload() {
     for is_read in [false, true] {
-        let (mut net, _) = with_whole_upload(is_read);
-        net.hosts[0].shutdown_gracefully(net.now, SECOND);
+        let (mut net, receiver) = with_whole_upload(is_read);
+        net.hosts[0]
+            .connection(receiver.connection)
+            .unwrap()
+            .close(net.now, crate::connection::codes::connection::SHUTDOWN);
         net.wait(5 * SECOND);
         let is_reported = net.events[1].iter().any(|event| matches!(event, Event::Node(node::Event::Undelivered(_))));
         assert_eq!(is_reported, !is_read);
