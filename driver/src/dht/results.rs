@@ -55,7 +55,11 @@ impl Observer<Kademlia> for Collector {
     }
 
     fn before_turn(&mut self, machine: &mut Kademlia, now: Instant) {
-        machine.set_addrs(now, &self.node.announced_addrs());
+        // A shutdown closes the listeners. The keys that it waits for keep those addresses, where the next process listens.
+        let addrs = self.node.announced_addrs();
+        if !self.node.has_shutdown_begun() {
+            machine.set_addrs(now, &addrs);
+        }
     }
 
     fn after_turn(&mut self, carrier: &mut Carrier<Kademlia>, _: Instant, _: &mut Woken) -> ControlFlow<()> {
