@@ -29,6 +29,9 @@ impl Dispatcher {
         let shared = &self.0;
         while let Some(event) = shared.machine.next().await {
             match event {
+                // Gossip would hold the head for a subscriber, and a shutdown would report it as lost. A follower that
+                // connects later compares heads anyway.
+                group::Event::Inner(Event::Gossip(_)) if topic.peers().is_empty() => {}
                 group::Event::Inner(Event::Gossip(head)) => {
                     // If gossip is stuck or shut down, the machine sends the head to its neighbours itself.
                     let runtime = &**shared.node.runtime();
