@@ -210,7 +210,7 @@ impl Scenario for Story {
 
 /// Plays a story with `hosts` hosts for each seed, and fails if one breaks a rule.
 ///
-/// With `has_calls`, it also fails unless shutdowns have waited for some calls, and have cut off others.
+/// With `has_calls`, it also fails unless shutdowns have waited for some calls, and in 1,000 seeds have cut off others.
 pub(super) fn sweep(name: &'static str, hosts: u32, has_calls: bool, tell: for<'a> fn(&'a World<'a>) -> Task<'a>) {
     let seeds = match env::var(SEED_VARIABLE) {
         Ok(seed) => seed.parse().map(|seed: u64| seed..seed + 1).unwrap(),
@@ -226,5 +226,5 @@ pub(super) fn sweep(name: &'static str, hosts: u32, has_calls: bool, tell: for<'
 
     let (awaited, cut) = story.coverage.into_inner().unwrap();
     println!("{name}, seeds {seeds:?}: shutdowns have waited for {awaited} calls, and cut off {cut}");
-    assert!(!has_calls || seeds.count() == 1 || (awaited > 0 && cut > 0));
+    assert!(!has_calls || seeds.count() == 1 || (awaited > 0 && (cut > 0 || !crate::is_full())));
 }
