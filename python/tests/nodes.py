@@ -43,6 +43,7 @@ async def stream_pair() -> AsyncIterator[tuple[septa.Node, septa.Stream, septa.S
         near = await client.open(server.addresses[0], PROTOCOL)
         await near.readexactly(1)
         yield client, near, await accepted.get()
+        near.reset()
 
 
 @asynccontextmanager

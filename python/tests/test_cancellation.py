@@ -77,8 +77,9 @@ async def is_cancelled_while_another_task_closes(job: Job) -> None:
         await job.send()
         closing = asyncio.create_task(job.node.aclose())
         await asyncio.sleep(0)
+        closing.add_done_callback(asyncio.Task.exception)
         async with asyncio.timeout(0):
-            await asyncio.shield(closing)
+            await asyncio.wait([closing])
 
 
 async def is_cancelled_while_it_closes(job: Job) -> None:

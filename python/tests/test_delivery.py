@@ -80,7 +80,10 @@ async def test_a_close_that_is_cut_short_hands_the_rest_back(is_cancelled: bool)
         channel = near.channel("chat")
         await channel.send(far.addresses[0], b"hi")
         await settle(near, far.peer_id)
-        await (cancel(await waiting(near.aclose())) if is_cancelled else near.aclose(timeout=0.02))
+        if is_cancelled:
+            await cancel(await waiting(near.aclose()))
+        with pytest.raises(septa.ShutdownError, match="more time"):
+            await near.aclose(timeout=0.02)
     assert dropped(seen) == [(1, False)]
     assert list(iter(channel.take_returned, None)) == [septa.Returned(far.peer_id, b"hi", is_in_doubt=True)]
     with pytest.raises(septa.UndeliveredError, match="more time"):
@@ -129,6 +132,8 @@ async def test_a_closed_node_returns_the_messages_that_have_arrived() -> None:
             await settle(near, far.peer_id)
         assert len([message async for message in inbox]) == 1200
         assert [message.data async for message in topic] == [b"all"]
+        with pytest.raises(septa.ShutdownError, match="1200 messages"):
+            await near.aclose()
 
 
 async def test_the_lines_that_were_read_ahead_outlast_a_shutdown() -> None:
@@ -159,7 +164,8 @@ async def test_no_loop_of_calls_on_messages_starves_other_tasks() -> None:
             await channel.send(peer, b"")
         await settle(near, peer)
         assert await calls_until_a_turn(inbox.recv) < 40
-        await far.aclose()
+        with suppress(septa.ShutdownError):
+            await near.aclose(0)
 
 
 async def test_no_loop_of_calls_on_a_stream_starves_other_tasks() -> None:
@@ -169,6 +175,7 @@ async def test_no_loop_of_calls_on_a_stream_starves_other_tasks() -> None:
         assert await calls_until_a_turn(lambda: far.read(1)) < 128
         assert await calls_until_a_turn(lambda: far.readexactly(1)) < 128
         assert await calls_until_a_turn(far.readline) < 128
+        far.reset()
 
 
 async def test_a_node_that_has_only_dialed_once_dials_beside_a_silent_connection() -> None:
@@ -217,7 +224,7 @@ async def test_giving_up_a_kept_peer_ends_a_wait_for_room(give_up: Callable[[sep
 
 @pytest.mark.parametrize("reads", [False, True])
 @pytest.mark.parametrize("sender_leaves", [False, True])
-async def test_an_unread_upload_is_reported_by_the_node_that_stays(reads: bool, sender_leaves: bool) -> None:
+async def test_an_unread_upload_is_reported_by_its_receiver(reads: bool, sender_leaves: bool) -> None:
     seen: list[events.PeerEvent] = []
     may_end = asyncio.Event()
     has_ended = asyncio.Event()
@@ -229,18 +236,24 @@ async def test_an_unread_upload_is_reported_by_the_node_that_stays(reads: bool, 
         has_ended.set()
 
     async with (
-        septa.Node(serve={PROTOCOL: receive}, on_event=seen.append if sender_leaves else None) as server,
-        septa.Node(listen=None, on_event=None if sender_leaves else seen.append) as client,
+        septa.Node(serve={PROTOCOL: receive}, on_event=seen.append) as server,
+        septa.Node(listen=None) as client,
     ):
         async with await client.open(server.addresses[0], PROTOCOL) as stream:
             await stream.write(b"upload")
         await settle(client, server.peer_id)
 
-        await (client if sender_leaves else server).aclose()
-        await until(lambda: any(isinstance(event, events.Closed) for event in seen))
         if sender_leaves:
-            may_end.set()
-            await has_ended.wait()
+            await client.aclose()
+            await until(lambda: not server.peers)
+        else:
+            server.begin_shutdown(60)
+        may_end.set()
+        await has_ended.wait()
+        # Whether the server raises depends on whether the report comes before its shutdown.
+        with suppress(septa.ShutdownError):
+            await server.aclose()
+        await until(lambda: not client.peers)
     assert dropped(seen) == ([] if reads else [(0, False)])
 
 
@@ -270,6 +283,8 @@ async def test_lines_that_were_read_ahead_count_as_unread(transport: str, ending
                 await stream.write(b"one\ntwo\n")
             await settle(client, server.peer_id)
         await has_ended.wait()
+        # A report that comes before the shutdown does not fail it.
+        await until(lambda: dropped(of_server) or ending not in ("returns", "outlives the sender"))
     assert bool(dropped(of_server)) == (ending in ("returns", "outlives the sender"))
     assert bool(dropped(of_client)) == (ending == "fails")
 

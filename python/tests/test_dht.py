@@ -52,10 +52,12 @@ async def test_queries_beyond_the_limit_wait_their_turn() -> None:
         assert await asyncio.gather(*map(reader.dht("office").get, keys)) == keys
 
 
-async def test_closing_the_node_ends_its_queries() -> None:
+async def test_the_deadline_of_a_close_ends_its_queries() -> None:
     async with septa.Node() as node:
         tasks = [asyncio.create_task(node.dht("office").get("door")) for _ in range(40)]
         await asyncio.sleep(0)
+        with pytest.raises(septa.ShutdownError, match="cut off calls"):
+            await node.aclose(0)
     outcomes = await asyncio.gather(*tasks, return_exceptions=True)
     assert {type(outcome) for outcome in outcomes} == {septa.ClosedError}
 

@@ -183,8 +183,9 @@ async def test_an_upload_whose_handler_has_failed_raises_once(listen: str, endin
         async with await node.open(server.addresses[0], PROTOCOL) as stream:
             await stream.write(b"upload")
             await stream.cancelled()
-            with nullcontext() if ending == "close" else pytest.raises(septa.StreamResetError):
-                await stream.confirmed() if ending == "confirmed" else stream.finish()
+            if ending != "close":
+                with pytest.raises(septa.StreamResetError):
+                    await stream.confirmed() if ending == "confirmed" else stream.finish()
         await settle(node, server.peer_id)
 
         with pytest.raises(septa.ShutdownError, match=PROTOCOL) if ending == "close" else nullcontext():
@@ -253,7 +254,7 @@ async def test_the_repeated_cancellation_of_anyio_leaves_the_delivery_its_time(l
 async def test_a_cancellation_cancels_the_handlers_and_a_further_one_ends_the_delivery(listen: str) -> None:
     is_cancelled = asyncio.Event()
     seen: list[septa.events.PeerEvent] = []
-    node = septa.Node(listen=listen, on_event=seen.append, drain_timeout_ms=600_000)
+    node = septa.Node(listen=listen, on_event=seen.append, drain_timeout_ms=10_000)
 
     async def hang(_: septa.Stream) -> None:
         try:
@@ -276,7 +277,7 @@ async def test_a_cancellation_cancels_the_handlers_and_a_further_one_ends_the_de
         await is_cancelled.wait()
         await stream.cancelled()
         assert not task.done()
-        await asyncio.wait_for(cancel(task), PROMPTLY)
+        await asyncio.wait_for(cancel(task), 8)
     assert len({event.protocol for event in seen if isinstance(event, septa.events.Dropped)}) == 2
 
 

@@ -66,6 +66,8 @@ async def test_its_error_names_the_protocol_of_each_kind_of_work() -> None:
             await node.shutdown_gracefully(0.1)
         assert raised.value.protocols == {"/handler/1", held.protocol, "/request/1", "/call/1"}
         assert all(isinstance(result, septa.Error) for result in await calls)
+        with pytest.raises(septa.ShutdownError, match="/stream/1"):
+            await peer.aclose(0)
 
 
 async def test_a_handler_can_begin_it_and_still_respond() -> None:
@@ -167,6 +169,8 @@ async def test_a_broken_connection_reports_the_unconfirmed_output_of_a_cancelled
         async with await client.open(address, PROTOCOL) as stream:
             await stream.write(b"key")
             await until(dropped)
+            with pytest.raises(septa.ConnectionLostError):
+                await stream.read()
     assert dropped() == [PROTOCOL]
 
 

@@ -77,6 +77,8 @@ async def test_a_waiting_sender_learns_that_the_peer_has_left() -> None:
         await far.aclose()
         with pytest.raises(septa.DialError):
             await blocked
+        with pytest.raises(septa.ShutdownError, match="closed the channel"):
+            await near.aclose()
 
 
 async def test_a_cancelled_receiver_leaves_the_message_to_another() -> None:
@@ -90,11 +92,12 @@ async def test_a_cancelled_receiver_leaves_the_message_to_another() -> None:
 async def test_the_last_messages_leave_before_the_node_closes() -> None:
     async with septa.Node() as far:
         channel, topic = far.channel("chat"), far.subscribe("news")
+        received = asyncio.gather(channel.recv(), topic.recv())
         async with septa.Node(bootstrap=far.addresses) as near:
             await near.subscribe("news").wait_for_peers()
             await near.subscribe("news").publish(b"all")
             await near.channel("chat").send(far.peer_id, b"one")
-        assert [(await channel.recv()).data, (await topic.recv()).data] == [b"one", b"all"]
+        assert [message.data for message in await received] == [b"one", b"all"]
 
 
 async def test_closing_the_node_ends_every_wait() -> None:
@@ -104,7 +107,8 @@ async def test_closing_the_node_ends_every_wait() -> None:
         calls = near.channel("chat").recv(), topic.wait_for_peers(), near.requests("length").request(far.peer_id, b"")
         tasks: list[asyncio.Task[Any]] = [await waiting(call) for call in calls]
         iteration = await waiting(anext(topic, None))
-        await near.aclose()
+        with pytest.raises(septa.ShutdownError, match="cut off calls"):
+            await near.aclose(0)
         assert {type(error) for error in await asyncio.gather(*tasks, return_exceptions=True)} == {septa.ClosedError}
         assert await iteration is None
 
@@ -141,6 +145,8 @@ async def test_a_loop_of_publishing_lets_other_tasks_run() -> None:
         for number in range(100):
             await topic.publish(bytes([number]))
         assert other.done()
+        with pytest.raises(septa.ShutdownError, match="100 messages"):
+            await node.aclose(0)
 
 
 async def test_a_publisher_waits_and_a_slow_reader_is_told_of_its_loss() -> None:
@@ -305,7 +311,8 @@ async def test_a_handler_ends_with_its_caller_or_its_node() -> None:
         await cancel(calls[0])
         await until(first.cancelled)
         assert not second.done()
-        await far.aclose()
+        with pytest.raises(septa.ShutdownError, match="cut off work"):
+            await far.aclose(0)
         assert second.cancelled()
         with pytest.raises(septa.Error):
             await calls[1]
@@ -353,6 +360,8 @@ async def test_messages_that_are_left_at_the_end_are_reported(caplog: pytest.Log
     async with septa.Node() as far, septa.Node(on_event=seen.append) as near:
         for _ in range(3):
             await near.channel("unopened").send(far.addresses[0], b"")
+        with pytest.raises(septa.ShutdownError, match="no such channel"):
+            await near.aclose()
     assert [event.reason.split()[-1] for event in seen if isinstance(event, events.Dropped)] == ["3"]
     assert [record.levelname for record in caplog.records if "unopened" in record.getMessage()] == ["WARNING"]
 

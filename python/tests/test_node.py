@@ -66,9 +66,9 @@ async def test_ping_and_identify_by_name_and_back_by_id(listen: str) -> None:
         assert [f"{address}/p2p/{identity.peer}" for address in identity.listen_addresses] == server.addresses
         node.serve("/late/1", echo)
         await until(lambda: server.peers == {node.peer_id})
-        stream = await server.open(node.peer_id, "/late/1")
-        await stream.write(b"x")
-        assert await stream.read() == b"x"
+        async with await server.open(node.peer_id, "/late/1") as stream:
+            await stream.write(b"x")
+            assert await stream.read() == b"x"
 
 
 async def test_a_failed_dial_names_its_cause_each_time() -> None:
@@ -106,7 +106,9 @@ async def test_a_dial_to_a_silent_peer_ends() -> None:
             with pytest.raises(septa.DialError, match="disconnected"):
                 await dial
             dial = await waiting(node.connect(address_of(silent)))
-        with pytest.raises(septa.ClosedError):
+            with pytest.raises(septa.ShutdownError, match="cut off calls"):
+                await node.aclose(0)
+        with pytest.raises(septa.Error, match=r"closed|shut"):
             await dial
 
 
@@ -185,7 +187,7 @@ async def test_a_cancelled_close_still_ends_everything() -> None:
         await cancel(await waiting(node.aclose()))
         with pytest.raises(septa.ClosedError):
             await reader
-        with pytest.raises(septa.ConnectionLostError):
+        with pytest.raises(septa.StreamResetError):
             await far.read()
 
 

@@ -116,7 +116,7 @@ async def test_the_reset_code_reaches_reader_and_writer() -> None:
 
 
 async def test_closing_ends_the_waits_of_other_tasks() -> None:
-    async with stream_pair() as (_, near, far):
+    async with stream_pair() as (node, near, far):
         reader, writer = await waiting(near.read()), await waiting(near.write(bytes(4 * MIB)))
         near.close()
         for task in reader, writer:
@@ -124,6 +124,8 @@ async def test_closing_ends_the_waits_of_other_tasks() -> None:
                 await task
         with pytest.raises(septa.StreamResetError):
             await far.read_all()
+        with pytest.raises(septa.ShutdownError, match="before it was finished"):
+            await node.aclose()
 
 
 @pytest.mark.parametrize("dropped", [False, True])

@@ -1,8 +1,10 @@
 //! Queries of the DHT.
 
+use std::time::Duration;
+
 use septa_capi::{DhtMode, ErrorKind::*, Output};
 
-use crate::pair::{MINUTE, Pair, SECOND, assert_fails};
+use crate::pair::{Pair, SECOND, assert_fails};
 
 const MAX_QUERIES: usize = 32;
 
@@ -69,7 +71,7 @@ fn a_blocked_query_can_start_once_another_is_closed() {
     assert_eq!(pair.a.others, [Output::Sendable { handle: dht, user: 0, peer: None }]);
     let last = pair.a.host.dht_get(0, dht, b"door", 0).unwrap();
 
-    pair.a.host.shutdown_gracefully(0, MINUTE).unwrap();
+    pair.a.host.shutdown_gracefully(0, Duration::ZERO).unwrap();
     pair.settle();
     assert_fails(pair.a.host.receive(last), Denied, "shut down");
 }
