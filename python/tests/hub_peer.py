@@ -1,11 +1,12 @@
 """A peer for test_hub.py. `hub_peer.py LISTEN` is the hub, and `hub_peer.py ADDRESS NAME COUNT TOTAL` is a client.
 
 The hub reads the number of clients, and prints a line once they have joined. After a line of input, a client publishes
-COUNT messages, and prints TOTAL once it has received that many different messages. Both end with their input.
+COUNT messages, waits for TOTAL different messages, and prints how many it has. Both end with their input.
 """
 
 import asyncio
 import sys
+from contextlib import suppress
 
 import septa
 
@@ -34,8 +35,9 @@ async def client(address: str, name: str, count: str, total: str) -> None:
             await room.publish(f"{name} {number}".encode())
             await asyncio.sleep(0.1)
         received: set[bytes] = set()
-        while len(received) < int(total):
-            received.add((await asyncio.wait_for(room.recv(), SILENCE)).data)
+        with suppress(TimeoutError):
+            while len(received) < int(total):
+                received.add((await asyncio.wait_for(room.recv(), SILENCE)).data)
         print(len(received), flush=True)
         await asyncio.to_thread(sys.stdin.read)
 

@@ -91,8 +91,10 @@ async def test_opens_wait_for_a_peer_with_a_lower_limit() -> None:
 
 
 async def test_open_does_not_wait_for_the_handler() -> None:
-    async with served(lambda _: asyncio.Event().wait()) as (node, address):
+    is_open = asyncio.Event()
+    async with served(lambda _: is_open.wait()) as (node, address):
         await node.open(address, PROTOCOL)
+        is_open.set()
 
 
 async def test_streams_that_are_dropped_make_room() -> None:

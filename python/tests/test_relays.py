@@ -53,9 +53,9 @@ async def test_topics_channels_and_requests_reach_a_peer_behind_a_relay() -> Non
         program = asyncio.create_task(scope["main"]())
         assert (await topic.recv()).data == b"hello"
         await topic.publish(b"welcome")
+        assert (await channel.recv()).data == b"hi"
         await program
         assert (printed, scope["answer"]) == ([(far.peer_id, b"welcome")], b"6")
-        assert (await channel.recv()).data == b"hi"
 
 
 async def test_nodes_that_name_one_relay_call_each_other_by_id() -> None:
