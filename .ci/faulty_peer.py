@@ -1,4 +1,4 @@
-"""The peer of .ci/released-faults: it serves the released programs.
+"""The peer of .ci/released-faults: it serves the released programs, and is a relay.
 
 With --stop-at, the process stops itself when a connection opens, a request
 arrives, or a stream has brought its first bytes. A client is done too soon for a signal
@@ -81,6 +81,7 @@ async def main(options: argparse.Namespace) -> None:
             "/echo": peer.echo,
             "/example/jobs/run/1": peer.run_job,
         },
+        serve_relay=True,
     )
     node.requests("/add/1").serve(peer.add)
     node.requests("/example/jobs/estimate/1").serve(estimate_job)

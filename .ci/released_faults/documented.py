@@ -56,12 +56,12 @@ def client(success: str) -> dict[str, Outcome]:
     }
 
 
-def chat(loss: str) -> dict[str, Outcome]:
+def chat(loss: str, code: int = 0) -> dict[str, Outcome]:
     """Return the outcomes of a chat that keeps its peer, and ends with its input."""
     return {
         "pause": Outcome("heard during", None),
         "restart": Outcome("heard after", None),
-        "vanish": Outcome(loss, 0, forbidden="heard during"),
+        "vanish": Outcome(loss, code, forbidden="heard during"),
     }
 
 
@@ -144,7 +144,8 @@ PROGRAMS = [
     Program(
         "chat.py",
         "python/examples/chat.py",
-        chat("may not have arrived"),
+        # A deliberate break: `async with` raises if it has lost data.
+        chat("^error: .* may not have arrived", code=1),
         stop_at=None,
         arguments=("ADDRESS", "ADDRESS"),
     ),
