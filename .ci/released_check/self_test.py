@@ -21,7 +21,7 @@ package.name = "septa-driver"
 mod requests;
 #[cfg(test)]
 mod tests;
-const READS: &str = "/septa/reads/1";
+const NOTES: &str = "/septa/notes/1";
 pub struct Config { pub max_dials: usize }
 pub enum Event { Opened { peer: [u8; 32] }, DialFailed(Error) }
 impl Node { pub async fn flush(&self) {} pub fn unshown_call() {} }
@@ -35,7 +35,7 @@ impl<Q: Fn() -> u8, R> TypedRequests<Q, R> where R: Send {
     pub fn with_cancellation() {}
 }
 --- driver/src/tests.rs
-impl TypedRequests { pub fn with_cancellation() { "/septa/reads/1"; } }
+impl TypedRequests { pub fn with_cancellation() { "/septa/notes/1"; } }
 --- capi/assets/capi/include/septa.h
 /* septa_flush waits. */
 int septa_flush(septa_host *host);
@@ -56,7 +56,7 @@ export class Node {
 }
 --- docs/guide/calls.md
 `with_cancellation`, `requests.with_wait_for_ready(true)`, `node.flush()`, `max_dials` of `NodeConfig`,
-`Event::DialFailed`, `quic`, `/septa/reads/1`, `septa_flush` and `openStream`
+`Event::DialFailed`, `quic`, `/septa/notes/1`, `septa_flush` and `openStream`
 --- docs/embedding/python.md
 `with_cancellation=True`
 --- docs/cli/README.md
@@ -103,7 +103,7 @@ BREAKS = [
     ("DialFailed(Error)", "Renamed(DialFailed)", "Event::DialFailed"),
     ("Config as NodeConfig", "Config", "septa::NodeConfig"),
     ("quic = [], ", "", "septa.quic"),
-    ('&str = "/septa/reads/1"', '&str = ""', "/septa/reads/1"),
+    ('&str = "/septa/notes/1"', '&str = ""', "/septa/reads/1"),
     ("int septa_flush", "int septa_renamed", "septa_flush"),
     ("with_cancellation=False", "renamed=False", "Node.serve.with_cancellation"),
     ("async openStream", "async renamed", "Node.openStream"),

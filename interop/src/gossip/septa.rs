@@ -44,7 +44,7 @@ pub async fn run(node: Node, addr: &Multiaddr, options: &[String]) -> Result<(),
         report(peer.command(&line).await);
     }
     peer.mesh.shutdown().await;
-let _ = peer.node.shutdown_gracefully(Duration::from_secs(1)).await;
+    let _ = peer.node.shutdown_gracefully(Duration::from_secs(1)).await;
     Ok(())
 }
 

@@ -106,7 +106,7 @@ async fn upload_and_end(program: Program, end: End) {
             End::Eviction => connection.close(connection::RESOURCE_LIMIT),
         }
         timeout(ANSWER, connection.closed()).await.unwrap();
-let _ = node.shutdown_gracefully(Duration::from_secs(30)).await;
+        let _ = node.shutdown_gracefully(Duration::from_secs(30)).await;
 
         let mut is_reported = false;
         while let Some(event) = events.next().await {

@@ -59,7 +59,7 @@ impl World {
     }
 
     async fn end(self) {
-let _ = self.node.shutdown_gracefully(septa_interop::WAIT).await;
+        let _ = self.node.shutdown_gracefully(septa_interop::WAIT).await;
     }
 }
 
