@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import rust
 
-EXPECTED = 336
+EXPECTED = 326
 
 COMMENT_OR_LITERAL = re.compile(
     r"""
