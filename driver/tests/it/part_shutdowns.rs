@@ -31,14 +31,14 @@ use tempfile::TempDir;
 const SECOND: Duration = Duration::from_secs(1);
 const ENOUGH: Duration = Duration::from_secs(120);
 /// It takes 4 s on the link.
-const LEN: usize = 2_000_000;
+const LEN: usize = 4_000_000;
 const JOBS: ProtocolId = ProtocolId::from_static("/jobs/1");
 
 /// Runs a test with two hosts.
 fn simulate(test: impl AsyncFnOnce(&Simulation, [Arc<dyn Runtime>; 2])) {
     let simulation = Simulation::new(1);
     let latency = Duration::from_millis(10);
-    simulation.set_link(LinkOptions { latency, bandwidth: Some(500_000), ..LinkOptions::default() });
+    simulation.set_link(LinkOptions { latency, bandwidth: Some(1_000_000), ..LinkOptions::default() });
     let hosts = ["alice", "bob"].map(|name| simulation.host(name));
     let hangs = simulation.sleep(3 * ENOUGH).map(|()| panic!("the test hangs"));
     simulation.block_on(future::select(Box::pin(test(&simulation, hosts)), Box::pin(hangs))).unwrap().factor_first();
@@ -205,12 +205,12 @@ fn a_provider_ends_promptly_or_reports_the_pieces_that_it_cuts_off() {
             let (alice, bob) = pair(simulation, &hosts).await;
             let at_alice = Content::builder(&alice).open().await.unwrap();
             let at_bob = Content::builder(&bob).open().await.unwrap();
-            let id = at_alice.add_bytes(vec![1; 3 * LEN]).await.unwrap();
+            let id = at_alice.add_bytes(vec![1; 5 * LEN]).await.unwrap();
 
             let (fetched, (result, took)) = join(at_bob.fetch(id).bytes(), shut_down_soon(&alice, deadline)).await;
             assert_matches!(fetched, Err(ContentError::Fetch(FetchError::HolderLeft(_))));
             assert_eq!(result.err().map(|error| error.protocols), (deadline != ENOUGH).then(|| vec![PROTOCOL]));
-            assert!(took < 5 * SECOND, "{took:?}");
+            assert!(took < 3 * SECOND, "{took:?}");
         });
     }
 }
@@ -305,7 +305,7 @@ fn background_work_neither_delays_nor_fails_a_shutdown() {
             // No server responds, so the registry's lookups last for seconds.
             bob.files.use_dht(&Dht::join(&bob.node, "office").unwrap());
             let at_alice = alice.follow(false).await;
-            let release = alice.publish(&at_alice, "tool@1.0.0", &"x".repeat(2 * LEN)).await.unwrap();
+            let release = alice.publish(&at_alice, "tool@1.0.0", &"x".repeat(5 * LEN)).await.unwrap();
             let mirror = bob.follow(true).await;
             bob.meet(&alice.node).await;
             mirror.synced().await.unwrap();
