@@ -292,10 +292,12 @@ impl Stream<'_> {
         held.is_some_and(|(session, _)| matches!(session.peek(self.id), Ok([_, ..])))
     }
 
-    /// Whether input is unread, and its sender could no longer be told of a drop.
+    /// Whether input is unread and unreported, and its sender could no longer be told of a drop.
     #[doc(hidden)]
     pub fn has_orphaned_input(&mut self) -> bool {
-        self.connection.any_streams().is_some_and(|streams| streams.has_sender_left(self.id)) && self.has_unread_input()
+        let Some(streams) = self.connection.any_streams() else { return false };
+        let is_reported = streams.held(self.id).is_some_and(|(_, entry)| entry.is_input_excused);
+        !is_reported && streams.has_sender_left(self.id) && self.has_unread_input()
     }
 
     /// Keeps the release from reporting unread input.
