@@ -6,7 +6,7 @@ use septa_core::SeedStream;
 
 /// Several windows, so that a writer has to wait for its reader.
 const MAX_LEN: u64 = 900_000;
-/// Longer than the time after which the older shutdowns take a stream for idle.
+/// A silence that a shutdown must not take for the end of a stream.
 const MAX_PAUSE: Duration = Duration::from_secs(7);
 /// The longest request whose release cancels its response.
 const MAX_REQUEST_LEN: u64 = 4096;
