@@ -119,6 +119,11 @@ class Sockets:
                     await self._loop.create_connection(lambda: new, sock=await self._connect_from(local_port, ip, port))
                 else:
                     await self._loop.create_connection(lambda: new, ip, port)
+            except asyncio.CancelledError:
+                # uvloop closes a transport that it has just made without telling its protocol.
+                if not new.is_dialing():
+                    new.connection_lost(None)
+                raise
             except OSError as error:
                 if left and error.errno in PORT_REFUSED:
                     continue
@@ -165,7 +170,7 @@ class Socket(asyncio.BufferedProtocol):
 
     def send(self, data: bytes) -> None:
         """Write `data`, and tell the host once the kernel has all of it."""
-        if self._transport and not self._transport.is_closing():
+        if self._transport and not self._closed and not self._transport.is_closing():
             if len(data) >= MIN_BULK and HAS_UNSENT_LIMIT:
                 data = self._send_bulk(self._transport, data)
             self._transport.write(data)
