@@ -5,6 +5,7 @@
 //!
 //! A peer outside the mesh is *fed*, which means that it is forwarded every message, in these cases:
 //!
+//! * It has just subscribed, has dialed this node, and does not listen. Its GRAFT can come much later.
 //! * It was pruned for lack of room. A peer that finds no other mesh grafts again after each backoff, and so stays fed.
 //! * It has requested a message that a mesh would have brought it long before.
 //!
@@ -58,10 +59,33 @@ impl Gossip {
         }
     }
 
-    /// Sends a fed peer the cached messages since its arrival that it was neither sent nor offered.
+    /// Feeds a new subscriber that no other peer can dial, until it has had the time to graft.
+    pub(super) fn feed_if_client(&mut self, key: TopicKey, slot: Slot) {
+        if self.peers.get(slot).is_some_and(|peer| !peer.is_outbound && peer.listens == Some(false)) {
+            self.feed(key, slot, Duration::ZERO);
+        }
+    }
+
+    /// Sends a new mesh peer the messages that have passed it since its arrival, unless it has another source.
+    ///
+    /// Offers would not do: a mesh peer gets none while the form of its ids is a guess, and none follow a shutdown.
+    pub(super) fn welcome(&mut self, key: TopicKey, slot: Slot) {
+        self.stop_feeding(key, slot);
+        if self.depends(key, slot) {
+            self.send_missed(key, slot);
+        }
+    }
+
+    /// Sends a fed peer the messages that have passed it since its arrival.
     pub(super) fn catch_up(&mut self, key: TopicKey, slot: Slot) {
-        let is_fed = self.topics.get(&key).is_some_and(|topic| topic.fed.contains_key(&slot));
-        let Some(peer) = self.peers.get_mut(slot).filter(|_| is_fed) else { return };
+        if self.topics.get(&key).is_some_and(|topic| topic.fed.contains_key(&slot)) {
+            self.send_missed(key, slot);
+        }
+    }
+
+    /// Queues the cached messages since the peer's arrival that it was neither sent nor offered.
+    fn send_missed(&mut self, key: TopicKey, slot: Slot) {
+        let Some(peer) = self.peers.get_mut(slot) else { return };
         if !peer.traffic().caught_up.insert(key) {
             return;
         }

@@ -51,7 +51,7 @@ impl Gossip {
 
     /// Whether some subscribers find no other mesh, or none can be dialed by another.
     fn is_hub(&self, key: TopicKey) -> bool {
-        let listens = |slot| self.peers.get(slot).is_some_and(|peer| peer.listens);
+        let listens = |slot| self.peers.get(slot).is_some_and(|peer| peer.listens == Some(true));
         self.topics.get(&key).is_some_and(|topic| !topic.fed.is_empty()) || !self.subscribers(key).iter().any(listens)
     }
 

@@ -94,9 +94,13 @@ impl Gossip {
     pub(super) fn add_subscriber(&mut self, key: TopicKey, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
         let id = peer.id;
+        let is_new = self.topics.get(&key).is_some_and(|topic| !topic.subscribers.contains(slot));
         match self.topics.get_mut(&key) {
             Some(topic) => topic.set_subscriber(slot, true),
             None => peer.add_topic(&self.config, key),
+        }
+        if is_new {
+            self.feed_if_client(key, slot);
         }
         // A peer that returns within its backoff cannot graft, even if it has no other neighbour.
         if let Some(rest) = self.backoffs.remaining(self.now, &id, key) {

@@ -68,6 +68,7 @@ impl Gossip {
             topic.warned.remove(slot);
             self.peers.send(slot, |control| control.change(&topic.name, MeshChange::Graft));
             self.observe(slot, Conduct::JoinedMesh(key));
+            self.welcome(key, slot);
         }
     }
 
@@ -121,7 +122,8 @@ impl Gossip {
                 self.penalise_early_graft(slot, rest);
             }
             self.feed(key, slot, rest);
-            return self.prune(key, slot, rest);
+            self.prune(key, slot, rest);
+            return self.catch_up(key, slot);
         }
 
         topic.warned.remove(slot);
@@ -137,6 +139,7 @@ impl Gossip {
         self.peers.send(slot, |control| control.cancel_change(&topic.name));
         self.observe(slot, Conduct::JoinedMesh(key));
         self.add_subscriber(key, slot);
+        self.welcome(key, slot);
     }
 
     /// A GRAFT for a topic that is not joined must create no state (GHSA-g3g5-x568-qvqx).

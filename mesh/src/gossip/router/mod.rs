@@ -319,7 +319,7 @@ impl Protocol for Gossip {
     fn handle_identified(&mut self, _: Instant, id: &PeerId, info: &RemoteInfo) {
         if let Some((_, peer)) = self.peers.iter_mut().find(|(_, peer)| peer.id == *id) {
             peer.implementation = Implementation::of(Some(info));
-            peer.listens = listens(info);
+            peer.listens = Some(listens(info));
         }
         if let Some(exchange) = &mut self.prune_exchange {
             exchange.set_record(id, info.peer_record());

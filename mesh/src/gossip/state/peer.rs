@@ -89,7 +89,8 @@ pub(crate) struct PeerState {
     pub(crate) id: PeerId,
     pub(crate) connected_at: Instant,
     pub(crate) is_outbound: bool,
-    pub(crate) listens: bool,
+    /// `None` until it is identified.
+    pub(crate) listens: Option<bool>,
     pub(crate) forwarded: Option<Forwarded>,
     pub(crate) reads_idontwant: bool,
     pub(crate) implementation: Implementation,
@@ -126,7 +127,7 @@ impl PeerState {
             id: connection_info.id,
             connected_at: now,
             is_outbound: connection_info.role == Role::Dialer,
-            listens: connection_info.info.as_ref().is_some_and(listens),
+            listens: connection_info.info.as_ref().map(listens),
             forwarded: None,
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
             implementation,

@@ -65,3 +65,36 @@ fn a_duplicate_from_outside_a_complete_mesh_is_declined() {
     [0, 5].into_iter().for_each(|peer| s.relay(peer, &signed(2)));
     assert_eq!(s.got(Sent::IDontWant(id(2))), NOBODY);
 }
+
+#[test]
+fn a_peer_that_joins_the_mesh_late_gets_the_messages_since_its_arrival() {
+    for is_grafted_by_node in [false, true] {
+        let mut s = joined(Config::default(), 5);
+        s.relay(0, &signed(1));
+        s.wait(TICK);
+        s.join(CLIENT);
+        (2..=3).for_each(|seqno| s.relay(0, &signed(seqno)));
+        assert_eq!(s.copies(CLIENT), NOTHING);
+
+        if is_grafted_by_node {
+            s.disconnect(4);
+            s.wait(SECOND);
+        } else {
+            s.send(CLIENT, rpc().graft(NEWS));
+        }
+        assert_eq!(s.copies(CLIENT), [2, 3]);
+    }
+}
+
+#[test]
+fn a_client_that_does_not_listen_is_fed_before_it_grafts() {
+    let mut s = joined(Config::default(), 5);
+    s.connect(CLIENT);
+    s.identify(CLIENT, "js-libp2p", &[]);
+    s.send(CLIENT, rpc().subscription(NEWS, true));
+    assert!(!s.mesh().contains(&CLIENT));
+    assert!(is_fed(&mut s, 1));
+
+    s.send(CLIENT, rpc().graft(NEWS));
+    assert_eq!(s.copies(CLIENT), NOTHING);
+}

@@ -130,7 +130,6 @@ impl Run<'_> {
                 model.guilty.extend((is_early || link.grafted.replace(topic).is_some()).then_some(link.id));
                 link.topics.insert(topic);
                 link.has_announced = true;
-                link.has_asked = true;
                 link.mesh.extend((is_joined || link.told.contains(topic)).then_some(topic));
                 script.send(peer, rpc().subscription(topic.as_bytes(), true).graft(topic.as_bytes()));
             }
@@ -147,7 +146,6 @@ impl Run<'_> {
                 script.send(peer, rpc().ihave(note.topic.as_bytes(), [id]));
             }
             16 => {
-                link.has_asked = true;
                 let earlier = link.requests.iter().filter(|request| **request == note).count();
                 let is_ignored = script.node.penalty(&link.id) >= model.config.ignore_penalty;
                 if model.accepted.contains(&note) && earlier < model.config.max_answers_per_id && !is_ignored {

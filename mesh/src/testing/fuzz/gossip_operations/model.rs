@@ -79,8 +79,6 @@ pub(super) struct ModelLink {
     pub(super) allowed: Vec<Note>,
     /// The messages that it was sent outside the mesh and without a request, on its current stream.
     pub(super) fed: BTreeSet<Note>,
-    /// Whether it has sent GRAFT or IWANT.
-    pub(super) has_asked: bool,
 }
 
 impl ModelLink {
@@ -98,7 +96,6 @@ impl ModelLink {
             requests: Vec::new(),
             allowed: Vec::new(),
             fed: BTreeSet::new(),
-            has_asked: false,
         }
     }
 }
@@ -280,11 +277,10 @@ impl Model {
             Sent::Message(encoded) => {
                 let note = Note::from_data(wire::Message::decode(&encoded).unwrap().data);
                 if note.author != OWN {
-                    // A peer that may have no other source gets one copy, although it is outside the mesh.
-                    let can_be_fed = link.has_asked || self.backoffs.contains_key(&(peer_id, note.topic));
+                    // A peer that may have no other source gets one copy of a message that has passed the mesh.
                     match link.allowed.iter().position(|allowed| *allowed == note) {
                         Some(index) => _ = link.allowed.swap_remove(index),
-                        None => assert!(can_be_fed && link.fed.insert(note), "a copy that the peer must not get"),
+                        None => assert!(link.fed.insert(note), "a copy that the peer must not get"),
                     }
                 }
                 assert!(self.accepted.contains(&note) && self.author(note) != Some(peer_id));
