@@ -252,7 +252,7 @@ async fn play(cx: &Context, round: u32, peers: &mut [Scripted]) -> septa::Result
     sleep(SECOND).await;
     late.relay(&messages).await?;
     if round == 5 {
-let _ = forger.node.shutdown_gracefully(SECOND).await;
+        let _ = forger.node.shutdown_gracefully(SECOND).await;
     }
     Ok(())
 }
