@@ -1,10 +1,7 @@
 //! The settings of a cluster and of its caches.
 
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
-use core::{
-    panic::{RefUnwindSafe, UnwindSafe},
-    time::Duration,
-};
+use core::time::Duration;
 
 use septa_core::{
     Multiaddr,
@@ -38,9 +35,6 @@ pub struct ClusterOptions {
 /// The machine only holds it for its carrier, so a panic there cannot leave it half changed.
 #[derive(Clone, Debug)]
 pub(super) struct Store(pub(super) Arc<dyn SnapshotStore>);
-
-impl UnwindSafe for Store {}
-impl RefUnwindSafe for Store {}
 
 impl ClusterOptions {
     /// Describes the cluster of all instances that have this name and key.

@@ -15,10 +15,6 @@ pub struct Config {
     pub(super) entry_points: EntryPoints,
 }
 
-// A node and its links have had these traits before they held a `dyn Tls`, which only creates sessions.
-impl core::panic::UnwindSafe for Config {}
-impl core::panic::RefUnwindSafe for Config {}
-
 impl Config {
     /// Accepts only the web pages of these origins, such as `https://example.com`. Without a list, all.
     ///

@@ -1,11 +1,7 @@
 //! Settings for values.
 
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use core::{
-    cmp::Ordering,
-    panic::{RefUnwindSafe, UnwindSafe},
-    time::Duration,
-};
+use core::{cmp::Ordering, time::Duration};
 
 use super::{K, Key, QueryError, Store, Validator, pending::HARD_DEADLINE, wire::MAX_RECEIVED_LEN};
 
@@ -56,10 +52,6 @@ impl Guard {
         result
     }
 }
-
-// `Kademlia` is released with these traits, which the validators and the store would take from it.
-impl UnwindSafe for Values {}
-impl RefUnwindSafe for Values {}
 
 impl Default for Values {
     fn default() -> Self {
