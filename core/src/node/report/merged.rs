@@ -80,10 +80,7 @@ impl<T> Table<T> {
             return Some(value);
         }
 
-        if !self.peers.contains_key(&peer) {
-            self.peers.insert(peer, Vec::with_capacity(1));
-        }
-        let rows = self.peers.get_mut(&peer)?;
+        let rows = self.peers.entry(peer).or_insert_with(|| Vec::with_capacity(1));
         let Some(index) = rows.iter().position(|(other, _)| is_same_subject(other, &event)) else {
             rows.push((event, new_value()));
             return rows.last_mut().map(|(_, value)| value);
