@@ -23,9 +23,10 @@ async fn job(address: &str, form: &str) -> Result<(), septa_core::AnyError> {
     if let "stream" | "unfinished stream" = form {
         let mut stream = node.open(peer, "/upload/1").await?;
         stream.write_chunk(&mut "last".into()).await?;
-        return Ok(if form == "stream" {
-            stream.finish()?
-        });
+        if form == "stream" {
+            stream.finish()?;
+        }
+        return Ok(());
     }
 
     let reports = node.channel("reports")?;

@@ -29,6 +29,7 @@ fn store() -> io::Result<()> {
     fs::remove_file(LOG)
 }
 
+#[allow(clippy::disallowed_methods, reason = "a simulated process sleeps in virtual time")]
 fn keep_storing(cx: Context) {
     loop {
         if let Err(error) = store() {

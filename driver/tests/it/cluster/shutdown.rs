@@ -49,7 +49,7 @@ fn a_lone_member_saves_its_write_at_once_also_after_a_leave_or_without_a_handle(
         if ending == "left" {
             site.run(cluster.leave()).unwrap();
         }
-        let _cluster = Some(cluster).filter(|_| ending != "dropped");
+        let _cluster = (ending != "dropped").then_some(cluster);
 
         assert_eq!(site.shut_down(DEADLINE), [], "{ending}");
         assert!(site.simulation.now() < began + SECOND / 2, "{ending}");

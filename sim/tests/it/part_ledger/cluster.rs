@@ -120,9 +120,11 @@ impl Program {
     async fn on_driver(self) {
         let node = self.member.start_node(true).await;
         let cluster = Cluster::start(&node, self.options()).unwrap();
-        while self.ends_at == Instant::NEVER {
-            self.record(|record| record.keys = cluster.state().keys(""));
-            self.member.runtime.sleep(Duration::from_secs(1)).await;
+        if self.ends_at == Instant::NEVER {
+            loop {
+                self.record(|record| record.keys = cluster.state().keys(""));
+                self.member.runtime.sleep(Duration::from_secs(1)).await;
+            }
         }
 
         self.member.sleep_until(self.ends_at).await;

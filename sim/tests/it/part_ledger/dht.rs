@@ -89,7 +89,7 @@ async fn leaving_server(world: &World<'_>, start: Instant) {
     let node = world.server(LEAVING_SERVER).await;
     let store = SlowStore::default();
     let dht = Dht::with_values(&node, config(Mode::Server), Values::any().store(store.clone())).unwrap();
-    node.keep(&world.addr(SERVERS[0])).unwrap();
+    node.keep(world.addr(SERVERS[0])).unwrap();
 
     let life = async {
         world.sleep(start.saturating_duration_since(world.now()) + world.time(2 * BUSY_TIME)).await;
@@ -109,7 +109,7 @@ async fn on_driver(world: &World<'_>, mode: Mode, start: Instant, queries: Vec<Q
     let mut config = config(mode);
     config.max_queries = 2;
     let dht = Dht::with_values(&node, config, Values::any()).unwrap();
-    node.keep(&world.addr(SERVERS[0])).unwrap();
+    node.keep(world.addr(SERVERS[0])).unwrap();
     world.sleep(start.saturating_duration_since(world.now())).await;
 
     let stored = Mutex::new(Vec::new());
@@ -144,7 +144,7 @@ async fn story(world: &World<'_>, is_on_host: bool) {
         let node = world.server(host).await;
         let dht = Dht::with_values(&node, config(Mode::Server), Values::any()).unwrap();
         for earlier in 1..host {
-            node.keep(&world.addr(earlier)).unwrap();
+            node.keep(world.addr(earlier)).unwrap();
         }
         servers.push((node, dht));
     }
