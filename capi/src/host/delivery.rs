@@ -67,8 +67,11 @@ impl Running {
     /// Stores and announces the outcome of a flush, if it is new.
     pub(super) fn announce_flush(&mut self, handle: u64) -> Option<Output> {
         let mailbox = self.mailboxes.find_handle(handle).filter(|mailbox| mailbox.next.is_none())?;
-        let Kind::Flush(channel, _, peer) = mailbox.kind else { return None };
-        self.mailboxes.find_handle(handle)?.next = Some(self.poll_flush(handle)?);
+        let Kind::Flush(channel, flush, peer) = mailbox.kind else { return None };
+        // A loss stays in the channel until the program receives it, because the program can still cancel the flush.
+        if !self.core[channel].has_loss_for(flush) {
+            self.mailboxes.find_handle(handle)?.next = Some(self.poll_flush(handle)?);
+        }
         self.mailboxes.receivable(&Key::Flush(channel.id(), peer, handle))
     }
 

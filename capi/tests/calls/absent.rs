@@ -80,6 +80,16 @@ fn a_loss_that_a_flush_has_reported_does_not_count() {
 }
 
 #[test]
+fn a_flush_that_is_closed_unread_has_reported_nothing() {
+    let (mut pair, channel) = queued();
+    let flush = pair.a.host.flush(channel, &pair.b.id).unwrap();
+    pair.settle_at(AN_HOUR);
+
+    pair.a.host.close(flush).unwrap();
+    assert!(losses_after_shutdown(&mut pair).is_some());
+}
+
+#[test]
 fn messages_count_until_they_are_taken_back() {
     let (mut pair, channel) = queued();
     pair.settle_at(AN_HOUR);

@@ -38,6 +38,11 @@ impl Channel {
         }
     }
 
+    /// Whether [`poll_flush`](Self::poll_flush) would return a loss. Unlike that call, this does not count as telling it.
+    pub fn has_loss_for(&self, flush: Flush) -> bool {
+        self.reports.has_loss_after(&flush.peer, flush.told_until)
+    }
+
     /// Takes the oldest message that the channel has given up. After `None`, [`Returned`](super::Event::Returned)
     /// follows.
     ///

@@ -135,6 +135,10 @@ impl Reports {
         self.losses.get(peer).is_some_and(|loss| !loss.is_told())
     }
 
+    pub(super) fn has_loss_after(&self, peer: &PeerId, serial: u64) -> bool {
+        self.losses.get(peer).is_some_and(|loss| loss.serial > serial)
+    }
+
     /// Returns the losses of a peer if there was one after `serial`.
     pub(super) fn tell_loss(&mut self, peer: &PeerId, serial: u64) -> Option<Undelivered> {
         let loss = self.losses.get_mut(peer).filter(|loss| loss.serial > serial)?;
