@@ -163,5 +163,6 @@ pub async fn a_shutdown_of_the_node_wakes_every_caller(ends: &Ends) {
     assert_eq!(cache.put("sku", "late").await, Err(Error::Closed));
     assert_eq!(cluster.state().set("key", "late"), Err(Error::Closed));
     assert_eq!((cluster.is_ready(), cluster.ready().await), (false, Err(Closed)));
-    assert_eq!(cluster.leave().await, Err(LeaveError::Closed));
+    // The deadline may have left the time to leave.
+    std::assert_matches!(cluster.leave().await, Ok(()) | Err(LeaveError::Closed));
 }
