@@ -66,6 +66,7 @@ fn messages_to_nobody_have_the_limits_of_a_queue() {
     for (count, len, first) in [(512, 8, 0), (513, 8, 1), (4, 56_000, 0), (5, 56_000, 1)] {
         let mut s = joined(unsigned(), 0);
         (0..count).for_each(|n| assert_eq!(s.publish(n, len), Ok(0)));
+        s.wait(TICK);
         s.join(0);
         assert_eq!(s.copies(0), Vec::from_iter(first..count));
     }

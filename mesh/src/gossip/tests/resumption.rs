@@ -20,6 +20,7 @@ fn broken() -> Script {
         s.publish(number, 8).unwrap();
     }
     s.disconnect(0);
+    s.wait(TICK);
     s.sent.clear();
     s
 }

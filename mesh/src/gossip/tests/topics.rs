@@ -59,6 +59,7 @@ fn a_peer_that_is_gone_leaves_nothing_to_the_next_with_its_number() {
     s.relay(1, &sized(1, 100));
     s.disconnect(0);
     assert_eq!(Memory { seen: 0, cache_bytes: 0, ..s.node.memory() }, Memory::default());
+    s.wait(TICK);
     s.connect_as(0, peer_id(9), Role::Listener, &MESHSUB_1_2);
     assert_eq!((s.mesh(), s.node.peers(TOPIC).count()), (vec![1], 1));
     s.send(0, rpc().subscription(NEWS, true));
