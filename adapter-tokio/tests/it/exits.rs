@@ -29,6 +29,14 @@ async fn job(address: &str, form: &str) -> Result<(), septa_core::AnyError> {
         return Ok(());
     }
 
+    if form == "long stream" {
+        let mut stream = node.open(peer, "/upload/1").await?;
+        for _ in 0..10 {
+            stream.send(&[1; 1 << 16]).await?;
+        }
+        return Ok(stream.finish()?);
+    }
+
     let reports = node.channel("reports")?;
     if form != "unconnected" {
         reports.send(peer, "first").await?;
@@ -81,8 +89,8 @@ async fn the_last_message_on_an_open_channel_arrives() {
         let reports = node.channel("reports").unwrap();
         let (stderr, ()) =
             soon(async { tokio::join!(run(&address, "connected", threads), take(&reports, "last")) }).await;
-        // Over QUIC, nothing would send a lost packet again.
-        assert!(stderr.is_empty() || address.contains("quic"), "{threads}: {stderr}");
+        // Nothing has confirmed it, and a kernel can still discard it.
+        assert!(stderr.contains("reports") || threads == "several", "{address}: {stderr}");
     }
 }
 
@@ -116,5 +124,17 @@ async fn messages_that_no_socket_has_taken_are_named() {
         drop(reports);
         let stderr = run(&address, "unconnected", threads).await;
         assert!(stderr.contains("1 message") && stderr.contains("reports"), "{address}, {threads}: {stderr}");
+    }
+}
+
+#[tokio::test]
+async fn a_long_upload_arrives_or_is_named() {
+    for (node, address, threads) in collectors().await {
+        let mut incoming = node.accept(ProtocolId::from_static("/upload/1")).unwrap();
+        for _ in 0..5 {
+            let read = async { incoming.next().await.unwrap().stream.read_all(1 << 20).await };
+            let (stderr, upload) = soon(async { tokio::join!(run(&address, "long stream", threads), read) }).await;
+            assert!(upload.is_ok() || stderr.contains("/upload/1"), "{address}, {threads}: {stderr}");
+        }
     }
 }

@@ -28,11 +28,6 @@ impl Connection {
         }
     }
 
-    /// Whether data of a stream would be lost if the socket were closed now, although the peer is there.
-    pub fn has_unsent(&self) -> bool {
-        self.is_open() && self.streams().is_some_and(|streams| streams.has_unsent())
-    }
-
     /// Closes the connection at once, because a shutdown has reached its deadline.
     #[doc(hidden)]
     pub fn cut_off(&mut self, now: Instant) {

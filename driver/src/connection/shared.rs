@@ -216,12 +216,6 @@ impl Shared {
         datagrams.is_some_and(|datagrams| port.send(&datagrams, buffer).is_ok())
     }
 
-    /// Whether data would be lost if the socket were closed now.
-    pub(crate) fn has_unsent(&self) -> bool {
-        let is_blocked = self.output.lock().is_blocked();
-        is_blocked || self.with_lock(|inner| inner.core().is_ok_and(|core| core.has_unsent()))
-    }
-
     /// Leaves unsent output and new work to the task.
     #[inline(never)]
     pub(super) fn leave_to_task(self: &Arc<Self>) {

@@ -103,7 +103,7 @@ impl<M: Handled> Owner<M> {
         let hook = node.before_closing(move |closing| match closing {
             Closing::Peer => hooked.with_round(|_, _| {}),
             // The machine's task has a hook of its own for these.
-            Closing::Banned | Closing::LastRound | Closing::Runtime { .. } => {}
+            Closing::Banned | Closing::LastRound | Closing::Runtime => {}
             Closing::Work => hooked.drain(),
             Closing::Node => hooked.close(),
         });

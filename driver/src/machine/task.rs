@@ -89,11 +89,9 @@ impl<M: Protocol> Shared<M> {
         }
     }
 
-    /// Stops the machine, which reports what it has not delivered, unless all of that is on its way.
-    fn report_unwritten(&self, has_unsent: bool) {
-        if let State { carrier, transport: Some(transport), .. } = &mut *self.lock()
-            && (has_unsent || !carrier.is_flushed())
-        {
+    /// Stops the machine, which reports what it has not delivered.
+    fn stop_now(&self) {
+        if let State { carrier, transport: Some(transport), .. } = &mut *self.lock() {
             carrier.stop(self.runtime.now(), transport);
         }
     }
@@ -188,7 +186,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
                 shared.wakeups.wake(Source::Bans);
             }
             Closing::LastRound => shared.write_last(),
-            Closing::Runtime { has_unsent } => shared.report_unwritten(has_unsent),
+            Closing::Runtime => shared.stop_now(),
             Closing::Peer | Closing::Work | Closing::Node => {}
         }
     }

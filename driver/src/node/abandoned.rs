@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Closing, Node, shared::NodeShared};
+use super::{Closing, Node, UndeliveredCause, shared::NodeShared};
 use crate::lease::Lease;
 
 /// The deadline for a node without handles. Only the data of dropped streams can be left, and its reader may be slow.
@@ -53,7 +53,7 @@ impl NodeShared {
         }
     }
 
-    /// Writes what the connections take without blocking, and prints what is lost. No task of the node was dropped yet.
+    /// Writes what the connections take without blocking, and prints what may be lost. No task of the node was dropped yet.
     fn handle_runtime_end(&self) {
         if self.with_lock(|state| state.broken || state.shutdown.is_result_taken) {
             return;
@@ -68,14 +68,11 @@ impl NodeShared {
             }
         }
 
-        // Data that the kernel has taken is as good as sent. But if a connection has more, its reports are not that exact.
+        // Data that the kernel has taken counts, too. The peer's next packet makes a closed socket discard it.
         self.with_lock(|state| state.losses.begin_shutdown());
-        let has_unsent = Vec::from_iter(connections.iter().map(|(_, connection)| connection.has_unsent()));
-        self.announce_closing(Closing::Runtime { has_unsent: has_unsent.contains(&true) });
-        for ((id, connection), has_unsent) in connections.iter().zip(has_unsent) {
-            if has_unsent {
-                connection.cut_off();
-            }
+        self.announce_closing(Closing::Runtime);
+        for (id, connection) in &connections {
+            connection.cut_off();
             let mut messages = Vec::new();
             self.fetch(*id, &mut messages);
             self.update(|state, now| {
@@ -89,7 +86,13 @@ impl NodeShared {
             state.shutdown.is_result_taken = true;
             state.losses.summary()
         });
-        if let Some(losses) = losses {
+        if let Some(mut losses) = losses {
+            for report in &mut losses.undelivered {
+                // These causes would blame the peer or a deadline.
+                if matches!(report.cause, UndeliveredCause::NotTaken | UndeliveredCause::Stopped) {
+                    report.cause = UndeliveredCause::Abandoned;
+                }
+            }
             eprintln!("septa: await `shutdown_gracefully` before the runtime ends: {losses}");
         }
     }

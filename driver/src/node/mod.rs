@@ -106,7 +106,7 @@ const OPEN_TRIES: usize = 3;
 /// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop).
 ///
 /// If the runtime drops a node, as tokio's does when `main` returns, the node writes what its open connections take without
-/// blocking. In both cases, it prints to stderr what is lost. smol and async-std drop nothing when the process exits.
+/// blocking. In both cases, it prints to stderr what may be lost. smol and async-std drop nothing when the process exits.
 #[derive(Clone)]
 #[doc(alias = "Swarm")]
 pub struct Node {

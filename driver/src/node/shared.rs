@@ -379,8 +379,8 @@ pub(crate) enum Closing {
     Node,
     /// The tasks, because the runtime ends. Each machine takes a round, as its task would.
     LastRound,
-    /// The tasks, after those rounds. `has_unsent` tells whether a connection still has data that no socket has taken.
-    Runtime { has_unsent: bool },
+    /// The tasks, after those rounds. Each machine stops, and reports what it has not delivered.
+    Runtime,
 }
 
 /// Lets a machine write its queued messages before connections close.

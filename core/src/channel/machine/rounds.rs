@@ -149,10 +149,6 @@ impl Unmanaged for Channel {
         self.senders.has_messages()
     }
 
-    fn is_flushed(&self) -> bool {
-        self.senders.is_flushed()
-    }
-
     fn release_all(&mut self, io: &mut Io<'_>) {
         self.abandon();
         self.report_to_node(io);

@@ -307,10 +307,6 @@ impl Senders {
     }
 
     /// Whether a message is queued or unacknowledged.
-    pub(super) fn is_flushed(&self) -> bool {
-        self.of.values().all(|sender| sender.is_flushed())
-    }
-
     pub(super) fn has_messages(&self) -> bool {
         self.of.values().any(|sender| sender.backlog() > 0)
     }

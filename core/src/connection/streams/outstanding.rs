@@ -184,17 +184,6 @@ impl Streams {
         watched.filter(|(id, entry)| is_in_doubt(**id, entry)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether data or a proposal has not left this end, or over QUIC has not arrived. No kernel would send it after a close.
-    pub(in crate::connection) fn has_unsent(&self) -> bool {
-        let is_unsent = |id: StreamId, entry: &Entry| {
-            entry.traffic.sent > 0
-                && (entry.is_negotiating() || self.session.outstanding(id, Purpose::Unsolicited) == Outstanding::Unsent)
-        };
-        matches!(&self.session, Mux::Quic(session) if session.has_data_under_way())
-            || self.entries.iter().any(|(id, entry)| is_unsent(*id, entry))
-            || self.outstanding() == Outstanding::Unsent
-    }
-
     /// Whether an end without a close can lose output. True without a look if there are more than `max_streams`.
     pub(in crate::connection) fn may_have_undelivered(&self, max_streams: usize) -> bool {
         let is_outstanding = |id: StreamId, entry: &Entry| match entry.current_purpose(id, &self.session) {

@@ -87,7 +87,7 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
         None
     }
 
-    fn is_flushed(&self, _: &M) -> bool {
+    fn is_flushed(&self) -> bool {
         true
     }
 

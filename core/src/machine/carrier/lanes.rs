@@ -165,7 +165,7 @@ impl<M: Machine> Form<M> for Lanes {
         self.backlog(machine) > 0 || machine.backlog(None) > 0
     }
 
-    fn is_flushed(&self, _: &M) -> bool {
+    fn is_flushed(&self) -> bool {
         self.lanes.iter().flatten().all(Lane::is_flushed)
     }
 

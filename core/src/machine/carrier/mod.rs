@@ -288,7 +288,7 @@ impl<M: Protocol> Carrier<M> {
 
     /// Whether the streams have taken every message that a [`Machine`] has written, so that a stop loses none of them.
     pub fn is_flushed(&self) -> bool {
-        self.form.is_flushed(&self.machine)
+        self.form.is_flushed()
     }
 
     /// Makes the machine refuse new work for the application, because a shutdown has begun. A round is due.

@@ -69,11 +69,6 @@ pub(crate) trait Unmanaged: Protocol {
         self.backlog() > 0
     }
 
-    /// Whether the streams have taken every message of the application.
-    fn is_flushed(&self) -> bool {
-        true
-    }
-
     /// Gives up all streams of a closed machine.
     fn release_all(&mut self, io: &mut Io<'_>);
 
@@ -319,10 +314,6 @@ impl<M: Unmanaged> Form<M> for Forwarder {
 
     fn has_undelivered(&self, machine: &M) -> bool {
         machine.has_undelivered()
-    }
-
-    fn is_flushed(&self, machine: &M) -> bool {
-        machine.is_flushed()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

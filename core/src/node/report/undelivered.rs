@@ -108,6 +108,9 @@ pub enum UndeliveredCause {
     /// stream data counts as one message.
     #[error("these losses concern too many peers to name each")]
     Merged,
+    /// The runtime has dropped the node before the peer had confirmed the data.
+    #[error("the node has ended without a confirmation")]
+    Abandoned,
 }
 
 crate::error_hints!(UndeliveredCause {
@@ -119,7 +122,7 @@ crate::error_hints!(UndeliveredCause {
     Self::Incompatible => "dial it to learn the cause",
     Self::Unfinished => "finish it to deliver its data, or reset it to cancel",
     Self::StreamLimit => "run fewer streams and requests at once, or raise `max_streams` and `memory_budget` at both ends",
-    Self::StillOpen => "finish or drop it first, or give the shutdown more time",
+    Self::StillOpen => "finish or drop it first, read its response, or give the shutdown more time",
     Self::StillCalling => "await them first, or give the shutdown more time",
     Self::StillRunning => "end it at `shutting_down`, or allow more time",
     Self::NotSaved => "check the store of snapshots",

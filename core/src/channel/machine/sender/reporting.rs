@@ -21,12 +21,6 @@ impl Sender {
         self.outbox.unacknowledged().saturating_add(self.outbox.stats().messages as u64)
     }
 
-    /// Whether a stream that is still open has taken all those messages.
-    pub(in crate::channel::machine) fn is_flushed(&self) -> bool {
-        let is_written = self.outbox.stats().messages == 0 && self.outbox.begun_left() == 0;
-        self.backlog() == 0 || (is_written && self.obstacle.is_none() && matches!(self.state, State::Sending(_)))
-    }
-
     /// Ready once `target` messages are acknowledged or none is left, or if waiting for that would not help.
     pub(in crate::channel::machine) fn poll_flushed(
         &self,
