@@ -103,7 +103,7 @@ BREAKS = [
     ("DialFailed(Error)", "Renamed(DialFailed)", "Event::DialFailed"),
     ("Config as NodeConfig", "Config", "septa::NodeConfig"),
     ("quic = [], ", "", "septa.quic"),
-    ('&str = "/septa/notes/1"', '&str = ""', "/septa/reads/1"),
+    ('&str = "/septa/notes/1"', '&str = ""', "/septa/notes/1"),
     ("int septa_flush", "int septa_renamed", "septa_flush"),
     ("with_cancellation=False", "renamed=False", "Node.serve.with_cancellation"),
     ("async openStream", "async renamed", "Node.openStream"),
