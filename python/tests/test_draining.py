@@ -57,7 +57,8 @@ async def test_a_request_that_is_cut_off_is_reported_and_may_have_been_handled()
         with pytest.raises(septa.Error) as cut_off:
             await call
         assert not cut_off.value.is_unhandled
-        assert [event.messages for event in events if isinstance(event, septa.events.Dropped)] == [1]
+        # The deadline can also cut off written data, whose report counts no message.
+        assert sum(event.messages for event in events if isinstance(event, septa.events.Dropped)) == 1
 
         with pytest.raises(septa.Error) as too_late:
             await node.requests("work").request(server.peer_id, b"", timeout=0.3)
