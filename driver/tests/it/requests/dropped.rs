@@ -3,6 +3,7 @@
 use std::{
     assert_matches,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use futures_util::{
@@ -17,7 +18,7 @@ use septa_driver::{
 };
 use septa_sim::Simulation;
 
-use super::{ENOUGH, MODES, ask, connect, serve};
+use super::{ENOUGH, MODES, ask, connect, listen, serve};
 use crate::{host::forward, node::Nodes, world::calm};
 
 /// A host that drops tasks of one name.
@@ -85,7 +86,8 @@ fn without_the_task_what_a_peer_asked_is_cancelled_and_the_protocol_is_free() {
         let (nodes, dropping) = nodes("requests");
         nodes.run(async {
             let requests = [0, 1].map(|number| mode.open(&nodes, number, RequestOptions::default()).unwrap());
-            connect(&nodes, 1).await;
+            let addr = listen(&nodes, 1).await;
+            nodes.nodes[0].connect_to(&addr).await.unwrap();
             let near = nodes.peer(0);
             let asking = ask(&nodes, &requests[1], near, b"?", ENOUGH);
             let asked = requests[0].next().await.unwrap();
@@ -99,6 +101,9 @@ fn without_the_task_what_a_peer_asked_is_cancelled_and_the_protocol_is_free() {
             );
             let again = mode.open(&nodes, 0, RequestOptions::default()).unwrap();
             serve(&nodes, &again);
+            // The node takes a dropped task for the end of its runtime, and cuts its connections.
+            nodes.sleep(Duration::from_secs(1)).await;
+            nodes.nodes[0].connect_to(&addr).await.unwrap();
             assert_eq!(requests[1].request(near, b"ab", ENOUGH).await.unwrap(), "ba");
             drop((asked, requests));
         });
