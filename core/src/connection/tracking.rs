@@ -11,7 +11,7 @@ pub enum Tracking {
     Application,
     /// A close waits for the next writes, and their loss is reported.
     Reported,
-    /// Like `Reported`, but as if the stream were finished after each write.
+    /// Like `Reported`, but as if the stream were finished after each write. It also covers the earlier output.
     Responses,
     /// The owner recovers by itself if the next writes are lost.
     BestEffort,
@@ -19,8 +19,7 @@ pub enum Tracking {
     Refusals,
     /// Like `BestEffort`, but for the rest of the stream's life a close waits briefly for all output.
     Gossip,
-    /// The owner handles every loss in both directions, for the rest of the stream's life. It also continues on another
-    /// connection.
+    /// The owner handles every loss in both directions. It also continues on another connection.
     Untracked,
     /// Like `Untracked`, for a half of a circuit that this node relays.
     ///

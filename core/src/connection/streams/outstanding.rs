@@ -32,6 +32,7 @@ impl Entry {
         match tracking {
             Tracking::Gossip => self.purpose = Purpose::Gossip,
             Tracking::Untracked | Tracking::Relayed => self.purpose = Purpose::Untracked,
+            Tracking::Responses if self.purpose == Purpose::Untracked => self.purpose = Purpose::Expected,
             _ => {}
         }
     }

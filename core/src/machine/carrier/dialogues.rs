@@ -271,6 +271,10 @@ impl Dialogues {
             Ok(Turn::Stalled) => self.stalled.push(id),
             // A peer that has finished its half may still wait for the messages that were sent.
             Ok(Turn::Closed) | Err(Failure::Closed) => {
+                // A shutdown has waited for this response, and its peer cannot ask again.
+                if cx.shared.is_draining && cx.shared.limits.bulk_answers && conversation.role == Role::Listener {
+                    cx.transport.set_tracking(stream, Tracking::Responses);
+                }
                 cx.transport.finish(stream);
                 cx.transport.release(stream, None);
                 self.end(cx, machine, id, turn.map(drop));

@@ -8,7 +8,6 @@ use crate::{machine::Protocol, node::UndeliveredCause};
 /// A machine's part in the shutdown of its node.
 #[derive(Default)]
 pub(super) struct Ending {
-    is_draining: bool,
     /// The latest stage that the machine was told of.
     known: Known,
     has_reported_work: bool,
@@ -25,10 +24,6 @@ enum Known {
 }
 
 impl Ending {
-    pub(super) fn drain(&mut self) {
-        self.is_draining = true;
-    }
-
     /// Whether the machine was told that the application's work has ended.
     pub(super) fn knows_shutdown(&self) -> bool {
         self.known == Known::Shutdown
@@ -42,7 +37,8 @@ impl Ending {
     #[inline]
     pub(super) fn update<M: Protocol>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, reports_calls: bool) {
         let is_shutting_down = self.knows_shutdown() || cx.transport.is_shutting_down();
-        if self.known == Known::Running && (self.is_draining || is_shutting_down) {
+        if self.known == Known::Running && (cx.shared.is_draining || is_shutting_down) {
+            cx.shared.is_draining = true;
             self.known = Known::Draining;
             machine.handle_draining(cx.now);
         }

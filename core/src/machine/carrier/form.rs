@@ -142,6 +142,8 @@ pub(super) struct Shared<E> {
     pub(super) first_overtime: Option<Duration>,
     /// Whether a peer is being connected.
     pub(super) expects_peer: bool,
+    /// Whether a shutdown of the node has begun.
+    pub(super) is_draining: bool,
     pub(super) is_stopped: bool,
 }
 

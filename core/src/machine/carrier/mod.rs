@@ -107,6 +107,7 @@ impl<M: Protocol> Carrier<M> {
             closed_at: None,
             first_overtime: None,
             expects_peer: false,
+            is_draining: false,
             is_stopped: false,
         };
         Self {
@@ -295,7 +296,7 @@ impl<M: Protocol> Carrier<M> {
     #[doc(hidden)]
     pub fn drain(&mut self) {
         self.form.drain(&mut self.machine);
-        self.ending.drain();
+        self.shared.is_draining = true;
     }
 
     /// Counts the requests that the application has taken and not answered. `None` for a machine without requests.

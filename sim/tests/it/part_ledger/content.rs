@@ -137,25 +137,29 @@ async fn story(world: &World<'_>) {
     let only_copy = leaving_provider.files.add_bytes(only_copy).await.unwrap();
 
     let mut fetched = 0;
+    let mut served_earlier = 0;
     let mut tasks = Vec::<Task<'_>>::new();
     for number in 1..=1 + world.below(4) as u8 {
         let item = draw_item(world, number, [&leaving_provider, &provider], &leaving_fetcher).await;
         tasks.push(Box::pin(call(world, &leaving_fetcher, item)));
     }
     tasks.push(Box::pin(async { fetched = fetch_from_leaving(world, &fetcher, only_copy).await }));
-    for (host, place) in [(LEAVING_PROVIDER, &leaving_provider), (LEAVING_FETCHER, &leaving_fetcher)] {
-        tasks.push(Box::pin(async move {
-            world.sleep(world.time(2 * SECOND)).await;
-            world.shut_down(host, &place.node).await;
-        }));
-    }
+    tasks.push(Box::pin(async {
+        world.sleep(world.time(2 * SECOND)).await;
+        served_earlier = leaving_provider.files.served_bytes(only_copy);
+        world.shut_down(LEAVING_PROVIDER, &leaving_provider.node).await;
+    }));
+    tasks.push(Box::pin(async {
+        world.sleep(world.time(2 * SECOND)).await;
+        world.shut_down(LEAVING_FETCHER, &leaving_fetcher.node).await;
+    }));
     tasks.push(Box::pin(world.disturb(3 * SECOND)));
     join(tasks).await;
 
-    // A piece has no receipt, so a provider cannot know what a failing network or a deadline has left in its buffers.
+    // A piece that has left its stream before the shutdown is an earlier response, whose caller gets an error.
     let served = leaving_provider.files.served_bytes(only_copy);
-    let can_know = !world.has_network_failed.get() && world.ledger().had_enough_time(LEAVING_PROVIDER);
-    if can_know && fetched < served {
+    let is_tracked = served > served_earlier || world.ledger().had_enough_time(LEAVING_PROVIDER);
+    if is_tracked && !world.has_network_failed.get() && fetched < served {
         world.ledger().lose(LEAVING_PROVIDER, &PROTOCOL, format!("{} of {served} bytes of pieces", served - fetched));
     }
 }
