@@ -124,8 +124,8 @@ pub struct Host {
     backlog: VecDeque<Output>,
     /// Whether the backlog or the node may have an output. Keeps both off the path of a message.
     has_backlog: bool,
-    /// See [`set_has_handlers`](Self::set_has_handlers).
-    has_handlers: bool,
+    /// See [`set_has_handlers`](Self::set_has_handlers). `None` if no binding has called it.
+    has_handlers: Option<bool>,
     /// The earlier of the deadlines of the node and of a shutdown, unless `has_backlog` is set.
     node_deadline: Option<Instant>,
     /// The earliest of `deadlines` and `node_deadline`, unless `has_backlog` is set.
@@ -199,7 +199,7 @@ impl Host {
             closed: VecDeque::new(),
             backlog: VecDeque::new(),
             has_backlog: true,
-            has_handlers: false,
+            has_handlers: None,
             node_deadline: None,
             next_deadline: None,
             builtins: None,

@@ -3,11 +3,10 @@
 use core::time::Duration;
 
 use super::{Event, Host, Output};
-#[cfg(doc)]
-use crate::node;
 use crate::{
     Connection, Instant,
-    node::{Shutdown, Stage},
+    node::{self, Shutdown, Stage, Undelivered, UndeliveredCause},
+    protocol::ping,
     time::earlier,
 };
 
@@ -56,9 +55,11 @@ impl Host {
     }
 
     /// Tells a shutdown whether handlers of a binding are running. They can outlive their streams.
+    ///
+    /// Such a binding counts its pings as handlers, because only it knows which of them were cancelled.
     #[doc(hidden)]
     pub fn set_has_handlers(&mut self, has_handlers: bool) {
-        self.has_handlers = has_handlers;
+        self.has_handlers = Some(has_handlers);
         self.has_backlog = true;
     }
 
@@ -135,6 +136,9 @@ impl Host {
     }
 
     fn enter_next_stage(&mut self) {
+        if self.stage() == Stage::Draining {
+            self.report_cut_pings();
+        }
         self.cut_open_streams();
         if let Some(ending) = &mut self.ending {
             ending.stages.advance(self.now, &mut self.node);
@@ -150,7 +154,23 @@ impl Host {
 
     /// Whether the application has a taken request, a call without a result, a running handler or an open stream.
     fn has_work(&mut self) -> bool {
-        self.work_of_machines() > 0 || self.calls_of_machines() > 0 || self.has_handlers || self.has_open_stream()
+        self.work_of_machines() > 0
+            || self.calls_of_machines() > 0
+            || self.has_handlers == Some(true)
+            || self.awaited_pings() > 0
+            || self.has_open_stream()
+    }
+
+    fn awaited_pings(&self) -> usize {
+        let services = self.slots.entries().filter_map(|entry| entry.services.as_ref());
+        if self.has_handlers.is_some() { 0 } else { services.filter(|services| services.is_pinging()).count() }
+    }
+
+    fn report_cut_pings(&mut self) {
+        if let count @ 1.. = self.awaited_pings() {
+            let report = Undelivered::new(None, Some(ping::PROTOCOL), count as u64, UndeliveredCause::StillCalling);
+            self.push(Output::Event(Event::Node(node::Event::Undelivered(report))));
+        }
     }
 
     fn has_open_stream(&mut self) -> bool {

@@ -162,6 +162,11 @@ impl Services {
         Ok(())
     }
 
+    /// Whether an [`Event::Pinged`] is still to come.
+    pub(crate) fn is_pinging(&self) -> bool {
+        self.tasks().any(|task| matches!(task, Task::Ping(ping) if ping.is_wanted()))
+    }
+
     /// Asks the peer to identify itself, unless that is under way. [`Event::Identified`] follows.
     ///
     /// There is one query at a time, because js-libp2p resets a second stream. Until the peer has identified itself, a

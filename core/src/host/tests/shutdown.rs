@@ -79,6 +79,19 @@ fn a_deadline_reports_the_rest_before_the_end() {
 }
 
 #[test]
+fn a_ping_is_awaited_or_reported() {
+    for (deadline, expected) in [(SECOND, None), (Duration::from_micros(1), Some(UndeliveredCause::StillCalling))] {
+        let mut net = connected(&connection::Config::default());
+        net.hosts[0].ping(net.now, &peer(1)).unwrap();
+        net.hosts[0].shutdown_gracefully(net.now, deadline);
+        assert!(ends_within(&mut net, SECOND / 2));
+
+        let has_echo = net.events[0].iter().any(|event| matches!(event, Event::Pinged { outcome: Ok(_), .. }));
+        assert_eq!((has_echo, losses(&net)), (expected.is_none(), Vec::from_iter(expected)));
+    }
+}
+
+#[test]
 fn a_disconnect_sends_the_backlog_first() {
     let (mut net, far) = with_backlog(true);
     net.hosts[0].node_mut().disconnect(net.now, peer(1));
