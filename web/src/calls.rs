@@ -45,8 +45,8 @@ exports! { |host, now, io|
     set_takes_reports(takes_reports) => host.set_takes_reports(takes_reports != 0)?,
     report_cut_handler() => drop(host.report_cut_handler(io.text(0))?),
     report_cut_calls() => drop(host.report_cut_calls()?),
-    losses() => host.losses()?.iter().for_each(|(error, _)| fields(&[error])),
-    abandon_with_losses() => host.abandon_with_losses()?.iter().for_each(|loss| fields(&[loss])),
+    losses() => if let Some((error, _)) = host.losses()? { fields(&[&error]) },
+    abandon_with_losses() => for loss in &host.abandon_with_losses()? { fields(&[loss]) },
     poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
     timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
 
@@ -81,7 +81,7 @@ exports! { |host, now, io|
 exports! { |host, now, io|
     bootstrap() => host.bootstrap(io.text(0).lines())?,
     relays() => host.relays(io.text(0).lines())?,
-    relay_addresses() => host.relay_addresses()?.iter().for_each(|address| fields(&[address])),
+    relay_addresses() => for address in &host.relay_addresses()? { fields(&[address]) },
 
     receive(handle) => {
         let message = host.receive(handle)?;
@@ -110,5 +110,5 @@ exports! { |host, now, io|
 
     subscribe() => host.subscribe(now, io.text(0))?,
     publish(topic) => host.publish(now, topic, &io.arguments[0])?,
-    subscribers(topic, count) => host.subscribers(topic, count as usize)?.iter().for_each(|peer| fields(&[peer])),
+    subscribers(topic, count) => for peer in &host.subscribers(topic, count as usize)? { fields(&[peer]) },
 }

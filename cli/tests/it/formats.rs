@@ -170,16 +170,23 @@ fn a_plan_with_the_faults_of_f49c62b8_is_read_whole_and_played() {
     assert!(output.status.success(), "{output:?}");
 }
 
-/// This scenario has no points, and needs all its nodes back. `examples/zoo/tests/points.rs` has the sample that names
-/// points, and whose faults outlast `heal`.
-#[test]
-fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
-    let file = sample("plan-1-6db5465c.plan");
+/// Checks that a sample is read whole and can be played, and returns its faults.
+fn read_and_play(name: &str) -> Vec<Fault> {
+    let file = sample(name);
     let text = fs::read_to_string(&file).unwrap();
     let plan: Plan = text.parse().unwrap();
     assert_eq!(plan.to_string(), text);
 
-    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+    plan.faults.iter().map(|timed| timed.fault).collect()
+}
+
+/// This scenario has no points, and needs all its nodes back. `examples/zoo/tests/points.rs` has the sample that names
+/// points, and whose faults outlast `heal`.
+#[test]
+fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
+    let faults = read_and_play("plan-1-6db5465c.plan");
     let paths = [
         PathFault::BlockUdp,
         PathFault::BlockUdpFrom,
@@ -201,20 +208,12 @@ fn a_plan_with_the_faults_of_6db5465c_is_read_whole_and_played() {
         ],
         "{faults:?}"
     );
-
-    let output = septa(&["sim", "--plan", &file]);
-    assert!(output.status.success(), "{output:?}");
 }
 
 /// `examples/zoo/tests/points.rs` has the sample that names its hosts.
 #[test]
 fn a_plan_with_the_faults_of_b887abe3_is_read_whole_and_played() {
-    let file = sample("plan-1-b887abe3.plan");
-    let text = fs::read_to_string(&file).unwrap();
-    let plan: Plan = text.parse().unwrap();
-    assert_eq!(plan.to_string(), text);
-
-    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    let faults = read_and_play("plan-1-b887abe3.plan");
     assert_matches!(
         faults[..],
         [
@@ -225,27 +224,16 @@ fn a_plan_with_the_faults_of_b887abe3_is_read_whole_and_played() {
         ],
         "{faults:?}"
     );
-
-    let output = septa(&["sim", "--plan", &file]);
-    assert!(output.status.success(), "{output:?}");
 }
 
 /// `examples/zoo/tests/stored_plans.rs` has the sample with faults at calls, which need a process.
 #[test]
 fn a_plan_with_the_faults_of_3a0235d9_is_read_whole_and_played() {
-    let file = sample("plan-1-3a0235d9.plan");
-    let text = fs::read_to_string(&file).unwrap();
-    let plan: Plan = text.parse().unwrap();
-    assert_eq!(plan.to_string(), text);
-
-    let faults = Vec::from_iter(plan.faults.iter().map(|timed| timed.fault));
+    let faults = read_and_play("plan-1-3a0235d9.plan");
     assert_matches!(
         faults[..],
         [Fault::Sleep { host: NonZeroU32::MIN, .. }, Fault::Sleep { host, .. }] if host.get() == 3
     );
-
-    let output = septa(&["sim", "--plan", &file]);
-    assert!(output.status.success(), "{output:?}");
 }
 
 /// A node refuses to start if it does not know a line of its settings.

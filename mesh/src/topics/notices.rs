@@ -116,7 +116,9 @@ mod tests {
 
     fn pass(pushed: impl IntoIterator<Item = Notice>) -> Vec<Notice> {
         let mut notices = Notices::default();
-        pushed.into_iter().for_each(|notice| notices.push(notice));
+        for notice in pushed {
+            notices.push(notice);
+        }
         let popped = iter::from_fn(|| notices.pop()).collect();
         assert!(notices.losses.is_empty() && notices.admissions.is_empty());
         popped

@@ -38,7 +38,9 @@ impl Room {
             .with_latencies(latency)
             .with_upload(UPLOAD_BYTES_PER_SECOND.try_into().unwrap());
         for hub in 0..hubs {
-            (0..hub).for_each(|other| swarm.connect(hub, other));
+            for other in 0..hub {
+                swarm.connect(hub, other);
+            }
         }
         Self { swarm, hubs, published: vec![0; hubs + clients], losses: 0 }
     }
@@ -52,7 +54,9 @@ impl Room {
 
     fn connect(&mut self, hubs_of: impl Fn(usize) -> Range<usize>) {
         for client in self.hubs..self.published.len() {
-            hubs_of(client).for_each(|hub| self.swarm.connect(client, hub));
+            for hub in hubs_of(client) {
+                self.swarm.connect(client, hub);
+            }
         }
         self.run(2 * SECOND);
     }
@@ -129,7 +133,9 @@ fn every_client_publishes_a_burst_on_its_own_topic() {
     let topics = Vec::from_iter((0..20).map(|number| format!("topic {number}")));
     for node in 0..=20 {
         let now = room.swarm.now();
-        topics.iter().for_each(|topic| _ = room.swarm.machine_mut(node).subscribe(now, topic).unwrap());
+        for topic in &topics {
+            room.swarm.machine_mut(node).subscribe(now, topic).unwrap();
+        }
     }
     room.run(SECOND);
 
@@ -158,7 +164,9 @@ fn several_hubs_serve_their_own_clients_or_shared_ones() {
 #[test]
 fn clients_that_return_within_their_backoff_get_a_burst() {
     let mut room = Room::star(30);
-    (1..=30).for_each(|client| room.swarm.disconnect(client, 0));
+    for client in 1..=30 {
+        room.swarm.disconnect(client, 0);
+    }
     room.connect(|_| 0..1);
     room.publish(1, TOPIC, 30, 50_000);
     room.assert_complete_after(30 * SECOND);
@@ -169,7 +177,9 @@ fn a_group_with_a_complete_mesh_of_its_own_gets_the_messages_of_the_hub() {
     let mut room = Room::new(1, 47, Signing::Signed);
     let group = 41..48;
     for member in group.clone() {
-        (group.start..member).for_each(|other| room.swarm.connect(member, other));
+        for other in group.start..member {
+            room.swarm.connect(member, other);
+        }
     }
     room.connect(|client| 0..usize::from(client < group.start));
     room.swarm.connect(group.start, 0);

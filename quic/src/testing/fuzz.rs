@@ -36,7 +36,9 @@ fn pair() -> (Net, MemoryPool) {
 
 /// Checks that both hosts shut down, and leave nothing in the pool.
 fn end(mut net: Net, pool: &MemoryPool) {
-    net.hosts.iter_mut().for_each(|host| host.shutdown_gracefully(net.now, AMPLE / 2));
+    for host in &mut net.hosts {
+        host.shutdown_gracefully(net.now, AMPLE / 2);
+    }
     assert!(net.run(AMPLE, |net| net.hosts.iter().all(Host::is_idle)), "a host does not shut down");
     drop(net);
     assert_eq!((pool.used(), pool.lent()), (0, 0));
@@ -61,7 +63,9 @@ pub fn quic_datagrams(data: &[u8]) {
                 5 | 6 => {
                     let at = usize::from(input.u16()) % len;
                     let added = input.below(64);
-                    datagram.data[at..].iter_mut().zip(input.bytes(added)).for_each(|(old, new)| *old = *new);
+                    for (old, new) in datagram.data[at..].iter_mut().zip(input.bytes(added)) {
+                        *old = *new;
+                    }
                 }
                 _ => {}
             }
@@ -229,7 +233,9 @@ fn drain(net: &mut Net, streams: &mut [Model]) {
             if model.halves[side].is_held {
                 let mut stream = net.connection(side, 1 - side).expect("the connection stays").stream(model.id);
                 model.halves[side].is_finished |= stream.finish().is_ok();
-                (0..8).for_each(|_| model.read(net, side, MAX_WRITTEN / 4));
+                for _ in 0..8 {
+                    model.read(net, side, MAX_WRITTEN / 4);
+                }
                 if model.is_aborted || model.halves.iter().all(|half| half.has_read_all) {
                     net.connection(side, 1 - side).expect("the connection stays").stream(model.id).release();
                     model.halves[side].is_held = false;

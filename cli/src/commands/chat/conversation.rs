@@ -41,7 +41,8 @@ pub(super) struct Visit {
 pub(super) async fn of_owner(room: &Room, peer_timeout: Duration) -> Result<(), Failure> {
     let unreadable =
         |error: io::Error| Failure::new(format_args!("cannot read the input: {error}"), "check its source");
-    let (owner, is_script) = (&room.owner, is_script(room));
+    let owner = &room.owner;
+    let is_script = is_script(room);
     let mut inputs = input::read(owner.has_editor()).map_err(unreadable)?;
     while let Some(input) = inputs.recv().await {
         let input = match (input.map_err(unreadable), &owner.outlet) {

@@ -112,7 +112,9 @@ fn run(net: &mut Net, applications: &mut [Application], seconds: u32) {
             application.write(host);
         }
         net.run(SECOND / 5, |net| {
-            net.hosts.iter().for_each(assert_nothing_is_overlooked);
+            for host in &net.hosts {
+                assert_nothing_is_overlooked(host);
+            }
             for (host, application) in applications.iter_mut().enumerate() {
                 for event in core::mem::take(&mut net.events[host]) {
                     application.handle(net, host, event);
@@ -146,7 +148,9 @@ fn hosts_come_back_together_and_hold_nothing_after_the_shutdown() {
         }
         assert!(applications.iter().all(|application| application.received > 0), "seed {seed}");
         let now = net.now;
-        net.hosts.iter_mut().for_each(|host| host.shutdown_gracefully(now, 10 * SECOND));
+        for host in &mut net.hosts {
+            host.shutdown_gracefully(now, 10 * SECOND);
+        }
         run(&mut net, &mut applications, 30);
         assert_eq!(net.sockets, [], "seed {seed}");
         for (host, application) in net.hosts.iter_mut().zip(&applications) {

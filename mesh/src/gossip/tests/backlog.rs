@@ -8,7 +8,9 @@ const LEN: usize = 50_000;
 /// Peer 0 sends, and the `stalled` peers do not read.
 fn with_stalled(peers: u8, stalled: Range<u8>) -> Script {
     let mut s = joined(unsigned(), peers);
-    stalled.for_each(|peer| s.stall(peer, true));
+    for peer in stalled {
+        s.stall(peer, true);
+    }
     s
 }
 
@@ -16,7 +18,9 @@ fn with_stalled(peers: u8, stalled: Range<u8>) -> Script {
 fn the_backlog_keeps_16_mib_in_order_for_all_peers_together() {
     for (count, lost) in [(337, 0), (340, 3)] {
         let mut s = with_stalled(5, 1..3);
-        (0..count).for_each(|n| s.relay(0, &sized(n, LEN)));
+        for n in 0..count {
+            s.relay(0, &sized(n, LEN));
+        }
         assert_eq!(s.node.memory().backlog_bytes, 332 * (LEN + 384));
         assert!(s.node.has_room(Peer::new(0)), "half of the recipients must not hold up the others");
 
@@ -33,7 +37,9 @@ fn the_backlog_keeps_16_mib_in_order_for_all_peers_together() {
 fn a_sender_waits_while_most_recipients_are_far_behind_and_read() {
     let congested = || {
         let mut s = with_stalled(4, 1..3);
-        (0..88).for_each(|n| s.relay(0, &sized(n, LEN)));
+        for n in 0..88 {
+            s.relay(0, &sized(n, LEN));
+        }
         assert!(s.node.has_room(Peer::new(0)));
         s.relay(0, &sized(88, LEN));
         assert!(!s.node.has_room(Peer::new(0)));
@@ -52,7 +58,9 @@ fn a_sender_waits_while_most_recipients_are_far_behind_and_read() {
 #[test]
 fn a_peer_loses_its_backlog_if_it_reads_nothing_for_10_seconds_or_disconnects() {
     let mut s = with_stalled(3, 1..3);
-    (0..20).for_each(|n| s.relay(0, &sized(n, LEN)));
+    for n in 0..20 {
+        s.relay(0, &sized(n, LEN));
+    }
     s.disconnect(2);
     s.wait(9 * SECOND);
     assert_eq!(s.losses(), [Loss::ConnectionLost]);
@@ -68,11 +76,15 @@ fn a_peer_loses_its_backlog_if_it_reads_nothing_for_10_seconds_or_disconnects() 
 #[test]
 fn a_peer_with_another_source_gets_the_newest_first_and_none_that_it_has() {
     let mut s = with_stalled(2, 0..0);
-    (0..2).for_each(|peer| s.relay(peer, &sized(100, LEN)));
+    for peer in 0..2 {
+        s.relay(peer, &sized(100, LEN));
+    }
     s.sent.clear();
 
     s.stall(1, true);
-    (0..9).for_each(|n| s.relay(0, &sized(n, LEN)));
+    for n in 0..9 {
+        s.relay(0, &sized(n, LEN));
+    }
     s.relay(1, &sized(0, LEN));
     s.send(1, rpc().idontwant([content_id(&sized(1, LEN))]));
     s.stall(1, false);
@@ -116,7 +128,9 @@ fn messages_that_are_stuck_when_a_connection_ends_are_reported() {
 #[test]
 fn a_node_that_is_ending_owes_forwarded_messages_and_reports_those_that_it_drops() {
     let mut s = with_stalled(3, 1..2);
-    (0..20).for_each(|n| s.relay(0, &sized(n, LEN)));
+    for n in 0..20 {
+        s.relay(0, &sized(n, LEN));
+    }
     assert_eq!(s.node.backlog(Some(Peer::new(1))), 0);
     s.run(Gossip::handle_draining);
     assert_eq!(s.node.backlog(Some(Peer::new(1))), 20);
@@ -129,8 +143,12 @@ fn a_node_that_is_ending_owes_forwarded_messages_and_reports_those_that_it_drops
 #[test]
 fn a_hub_that_is_ending_owes_the_messages_in_the_stream_of_a_peer_without_another_source() {
     let mut s = with_stalled(3, 0..0);
-    [0, 2].into_iter().for_each(|peer| s.relay(peer, &sized(0, LEN)));
-    (1..3).for_each(|peer| s.stall(peer, true));
+    for peer in [0, 2] {
+        s.relay(peer, &sized(0, LEN));
+    }
+    for peer in 1..3 {
+        s.stall(peer, true);
+    }
     s.run(Gossip::handle_draining);
     assert_eq!([0, 1, 2].map(|peer| s.node.backlog(Some(Peer::new(peer)))), [0, 1, 0]);
 

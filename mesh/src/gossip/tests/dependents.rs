@@ -7,7 +7,9 @@ const CLIENT: u8 = 12;
 /// The mesh is full, and has refused [`CLIENT`].
 fn refused() -> Script {
     let mut s = joined(Config::default(), CLIENT + 1);
-    (0..=CLIENT).for_each(|peer| s.send(peer, rpc().graft(NEWS)));
+    for peer in 0..=CLIENT {
+        s.send(peer, rpc().graft(NEWS));
+    }
     assert_eq!(s.pruned(60), [CLIENT]);
     s
 }
@@ -45,7 +47,9 @@ fn a_request_for_an_old_message_begins_the_feeding_unless_the_peer_has_another_s
         [(SECOND, false, true), (SECOND / 2, false, false), (SECOND, true, false)]
     {
         let mut s = joined(Config::default(), CLIENT + 1);
-        (1..=2).for_each(|seqno| s.relay(0, &signed(seqno)));
+        for seqno in 1..=2 {
+            s.relay(0, &signed(seqno));
+        }
         if has_other_source {
             s.send(CLIENT, rpc().ihave(NEWS, [id(2)]));
         }
@@ -58,11 +62,15 @@ fn a_request_for_an_old_message_begins_the_feeding_unless_the_peer_has_another_s
 #[test]
 fn a_duplicate_from_outside_a_complete_mesh_is_declined() {
     let mut s = joined(Config::default(), 6);
-    (0..6).for_each(|peer| s.relay(peer, &signed(1)));
+    for peer in 0..6 {
+        s.relay(peer, &signed(1));
+    }
     assert_eq!(s.got(Sent::IDontWant(id(1))), [5]);
 
     s.disconnect(4);
-    [0, 5].into_iter().for_each(|peer| s.relay(peer, &signed(2)));
+    for peer in [0, 5] {
+        s.relay(peer, &signed(2));
+    }
     assert_eq!(s.got(Sent::IDontWant(id(2))), NOBODY);
 }
 
@@ -73,7 +81,9 @@ fn a_peer_that_joins_the_mesh_late_gets_the_messages_since_its_arrival() {
         s.relay(0, &signed(1));
         s.wait(TICK);
         s.join(CLIENT);
-        (2..=3).for_each(|seqno| s.relay(0, &signed(seqno)));
+        for seqno in 2..=3 {
+            s.relay(0, &signed(seqno));
+        }
         assert_eq!(s.copies(CLIENT), NOTHING);
 
         if is_grafted_by_node {
