@@ -18,7 +18,7 @@ pub(crate) fn config<'a>(
         ));
     }
     let mut config = Config::default().trusted_proxies(args.trusted_proxy.concat());
-    if !args.allow_origin.is_empty() && args.allow_origin.iter().all(|origin| origin != "*") {
+    if !args.allow_origin.is_empty() {
         config = config.allowed_origins(&args.allow_origin);
     }
     match (args.tls_cert.clone(), served.contains(&Transport::SecureWebSocket)) {

@@ -11,6 +11,10 @@ pub(crate) type Records = Result<Vec<String>, String>;
 
 /// Looks up the TXT records of `name`. `None` after a timeout, which discovery notices by itself.
 pub(crate) fn look_up(runtime: &dyn Runtime, name: String) -> BoxFuture<'static, Option<Records>> {
+    if let Err(why) = septa_core::multiaddr::notation::check_resolvable(&name) {
+        return Box::pin(async move { Some(Err(why.to_owned())) });
+    }
+
     let lookup = runtime.timeout(LOOKUP_TIMEOUT, runtime.resolve_txt(&name));
     Box::pin(async move {
         let records = lookup.await.ok()?;

@@ -9,6 +9,9 @@ use septa_core::node::Prefix;
 #[derive(Args, Debug)]
 pub(crate) struct WebSocketArgs {
     /// Accept WebSockets only from the web pages of this site, such as https://example.com; can be repeated.
+    ///
+    /// '*' accepts every site, as a relay does by default. Other commands accept only pages from loopback, and pages
+    /// from the IP address that they have dialed.
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',', value_parser = origin)]
     #[allow(rustdoc::bare_urls, reason = "it is the text of --help")]
     pub(crate) allow_origin: Vec<String>,

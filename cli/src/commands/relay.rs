@@ -31,6 +31,8 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let announced = announced(&args)?;
     let limits = limits::of_flags(&args.limits, BookStorage::Memory)?;
     let websocket = crate::websocket::config(&args.websocket, args.listen.iter().map(|listen| &listen.address))?;
+    // A relay serves every peer, and pages are what it is for.
+    let websocket = if args.websocket.allow_origin.is_empty() { websocket.allowed_origins(["*"]) } else { websocket };
     let is_new = args.identity.as_ref().is_some_and(|file| !file.exists());
     let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;

@@ -87,6 +87,17 @@ pub fn is_carrier(address: &Multiaddr) -> bool {
     !is_direct(address) && !address.is_circuit() && address.protocols().any(names_carrier)
 }
 
+/// Checks that a name can be sent to a name server.
+///
+/// # Errors
+/// It is the name of an onion service. The server would learn whom the user wants to reach (RFC 7686, section 2).
+pub fn check_resolvable(name: &str) -> Result<(), &'static str> {
+    if name.trim_end_matches('.').rsplit('.').next().is_some_and(|label| label.eq_ignore_ascii_case("onion")) {
+        return Err("an onion service needs Tor, so its name is not sent to DNS; in Rust, dial it with `dial_with`");
+    }
+    Ok(())
+}
+
 /// Returns the error of a node that cannot dial the address of a [carrier](is_carrier).
 pub fn lacks_carrier(address: &Multiaddr) -> AddressError {
     let advice = "write an address of TCP, QUIC or WebSocket, or in Rust open the stream yourself with `dial_with`";

@@ -19,7 +19,7 @@ pub enum Error {
     #[error("no WebSocket upgrade: {0}")]
     Upgrade(&'static str),
     /// The page is not of an [allowed origin](super::Config::allowed_origins).
-    #[error("the origin {0:?} is not allowed")]
+    #[error("the origin {0:?} is not allowed; {advice}", advice = self.advice())]
     Origin(String),
     /// A frame breaks this rule. Frames are not authenticated, so the network can be the cause.
     #[error("invalid WebSocket frame: {0}")]
@@ -32,6 +32,7 @@ pub enum Error {
 crate::error_hints!(Error {
     Self::NoResponse => "that port lacks this transport, or turns this node away",
     Self::Status(status) => advice(*status),
+    Self::Origin(_) => "name the site in `allowed_origins`, or with `--allow-origin`",
 });
 
 fn advice(status: u16) -> &'static str {

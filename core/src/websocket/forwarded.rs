@@ -11,7 +11,7 @@ pub(super) fn client(hops: impl Iterator<Item = Option<IpAddr>>, config: &Config
     hops.reduce(|client, hop| if hop.is_some_and(|ip| config.is_proxy(ip)) { client } else { hop })?
 }
 
-/// Parses an entry of `X-Forwarded-For`. Some load balancers add the port, or brackets.
+/// Parses an IP address that can have a port or brackets, as some load balancers write it in `X-Forwarded-For`.
 pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
     let with_port = || text.parse().ok().as_ref().map(SocketAddr::ip);
     Some(text.trim_matches(['[', ']']).parse().ok().or_else(with_port)?.to_canonical())

@@ -269,12 +269,8 @@ impl Framing {
         }
         let request = Request::parse(&head, &self.config)?;
         if let Some(origin) = request.origin {
-            if !self.config.allows(origin) {
-                return Err(Error::Origin(origin.chars().take(QUOTED_ORIGIN).collect()));
-            }
-            // A page connects from its visitor's machine, but acts for a site that can be anywhere.
-            // A page of an allowed origin can count as part of the local network, but never of this machine.
-            self.remote.min_scope = if self.config.allowed_origins.is_some() { Scope::Network } else { Scope::Global };
+            let refused = || Error::Origin(origin.chars().take(QUOTED_ORIGIN).collect());
+            self.remote.min_scope = self.config.scope_of_page(origin, request.host).ok_or_else(refused)?;
         }
         self.remote.forwarded_for = request.forwarded_for.filter(|_| self.is_proxy);
         self.await_admission(request.response, self.is_proxy || request.is_proxied);

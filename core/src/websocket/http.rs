@@ -112,6 +112,7 @@ pub(super) struct Request<'h> {
     /// The response that accepts it.
     pub(super) response: String,
     pub(super) origin: Option<&'h str>,
+    pub(super) host: Option<&'h str>,
     /// Whether it has one of the headers that proxies add.
     pub(super) is_proxied: bool,
     /// The client according to those headers. It is true only if the request comes from a trusted proxy.
@@ -140,6 +141,7 @@ impl<'h> Request<'h> {
         Ok(Self {
             response: format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}Sec-WebSocket-Accept: {proof}\r\n\r\n"),
             origin: last("origin"),
+            host: last("host"),
             is_proxied: ["x-forwarded-for", "x-real-ip", "forwarded"].into_iter().any(|name| last(name).is_some()),
             forwarded_for,
         })

@@ -74,6 +74,7 @@ impl Target {
             Self::Addr(addr) => return Ok(vec![addr]),
             Self::Name { host, port, family } => (host, port, family),
         };
+        notation::check_resolvable(&host).map_err(io::Error::other)?;
         let addrs = runtime.resolve(&host, port).await?;
         let fits = |addr: &SocketAddr| match family {
             Family::Any => true,

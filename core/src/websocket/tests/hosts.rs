@@ -92,10 +92,33 @@ fn only_the_listed_origins_get_in() {
 }
 
 #[test]
+fn without_a_list_only_pages_of_the_visitors_machine_or_of_the_dialed_ip_get_in() {
+    for (origin, host, expected) in [
+        ("http://localhost:8080", "127.0.0.1:4001", 101),
+        ("http://app.localhost", "node.test", 101),
+        ("http://127.0.0.1:8080", "localhost:4001", 101),
+        ("http://[::1]:8080", "127.0.0.1:4001", 101),
+        ("http://192.168.1.5:8080", "192.168.1.5:4001", 101),
+        ("http://[fd00::5]", "[fd00::5]:4001", 101),
+        ("http://192.168.1.6:8080", "192.168.1.5:4001", 403),
+        ("https://a.test", "127.0.0.1:4001", 403),
+        ("http://rebound.test:4001", "rebound.test:4001", 403),
+        ("http://localhost.a.test", "localhost:4001", 403),
+        ("http://notlocalhost", "localhost:4001", 403),
+        ("http://127.0.0.1.a.test", "127.0.0.1:4001", 403),
+        ("null", "127.0.0.1:4001", 403),
+    ] {
+        let headers = format!("Origin: {origin}\r\nHost: {host}\r\n");
+        assert_eq!(status(&mut net(Config::default(), &["/ws"]), PROXY, &headers), Some(expected), "{origin}");
+    }
+}
+
+#[test]
 fn a_page_or_the_client_of_a_proxy_is_not_taken_for_this_machine() {
     for (config, headers, scope) in [
         (Config::default(), "", Scope::Machine),
-        (Config::default(), "Origin: https://a.test\r\n", Scope::Global),
+        (Config::default(), "Origin: http://localhost\r\n", Scope::Global),
+        (Config::default().allowed_origins(["*"]), "Origin: https://a.test\r\n", Scope::Global),
         (Config::default().allowed_origins(["a.test"]), "Origin: https://a.test\r\n", Scope::Network),
         (Config::default(), "X-Forwarded-For: 127.0.0.1\r\n", Scope::Global),
         (behind(PROXY), "", Scope::Global),
