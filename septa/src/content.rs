@@ -16,8 +16,8 @@ pub mod types {
     pub use septa_driver::registry::{Notice, RegistryBuilder, RegistryError, Subscription};
     #[cfg(feature = "packages")]
     pub use septa_mesh::registry::{
-        Catalogue, Config as RegistryConfig, Conflict, Filter, FullName, Label, Major, Name, Need, PublishError,
-        Record, Release, ResolveError, Spec,
+        Access, Catalogue, Config as RegistryConfig, Conflict, Filter, FullName, Label, Major, Name, Need,
+        PublishError, Record, Release, ResolveError, Spec,
     };
     pub use septa_mesh::{content::Config, hash::Kind};
 }

@@ -3,7 +3,7 @@
 use septa_core::{Identity, node::Config};
 use septa_driver::{
     Node, Runtime as _,
-    mesh::{Mesh, Topic, TopicOptions},
+    mesh::{RecvError, Mesh, Topic, TopicOptions},
 };
 use septa_race_scenarios::Failure;
 use septa_tokio::TokioRuntime;
@@ -35,7 +35,7 @@ impl Implementation for Septa {
         let topics: Vec<Topic> = (0..topics).map(subscribe).collect::<Result<_, _>>()?;
         let first = topics[0].clone();
         tokio::spawn(async move {
-            while first.next().await.is_some() {
+            while !matches!(first.recv().await, Err(RecvError::Closed)) {
                 on_message();
             }
         });

@@ -81,7 +81,8 @@ impl ContentBuilder {
     }
 
     /// Closes all content to peers that cannot prove the group's key. They get no response and learn no id.
-    /// Default: none.
+    ///
+    /// The store remembers that it is closed, and no longer opens without a group. Default: none.
     pub fn group(mut self, group: Group) -> Self {
         self.group = Some(group);
         self
@@ -112,8 +113,8 @@ impl ContentBuilder {
     /// Opens the store, and serves its content.
     ///
     /// # Errors
-    /// The store is in use, has another version or cannot be read, or the node already serves content. Or a
-    /// simulated host needs [`disk`](Self::disk).
+    /// The store is in use, has another version, needs a group or cannot be read. Or the node already serves content,
+    /// or a simulated host needs [`disk`](Self::disk).
     pub async fn open(self) -> Result<Content, ContentError> {
         let Self { node, store, keep, group, mut config, volume } = self;
         if volume.files.0.is_none() && node.runtime().file_system().is_some_and(|files| files.is_used()) {
@@ -125,7 +126,9 @@ impl ContentBuilder {
         let runtime = node.runtime().clone();
         let table = Table::default();
         let for_store = volume.clone();
-        let opening = volume.files.blocking(&*runtime, || store.map(|path| Store::open(for_store, &path)).transpose());
+        let has_group = group.is_some();
+        let open = move || store.map(|path| Store::open(for_store, &path, has_group)).transpose();
+        let opening = volume.files.blocking(&*runtime, open);
         let (store, found) = opening.done().await.ok_or(ContentError::Closed)??.unzip();
         let store_path = store.as_ref().map(|store| store.root.clone());
         config.max_fetches = config.max_fetches.max(1);

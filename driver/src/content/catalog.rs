@@ -131,6 +131,10 @@ impl Shared {
     pub(super) fn commit(&self, claim: &Claim, held: Arc<Held>, is_own: bool) -> Result<()> {
         let id = claim.id;
         if matches!(held.body, Body::Memory(_)) {
+            // Fetched bytes belong to the caller alone, so that dropping them frees the memory.
+            if !is_own {
+                return Ok(());
+            }
             self.with(|state, machine, _| {
                 state.in_memory.insert(id, held);
                 state.update(machine, id);

@@ -57,6 +57,9 @@ pub enum ContentError {
     /// The store was written by a later version, or the file is not Septa's.
     #[error("{0:?} does not mark a store of this version; {advice}", advice = self.advice())]
     UnknownStore(PathBuf),
+    /// The store has been used in a closed [group](super::ContentBuilder::group), as this file marks, and none is given.
+    #[error("{0:?} marks the store as closed; {advice}", advice = self.advice())]
+    ClosedStore(PathBuf),
     /// The call needs a [store](super::ContentBuilder::store).
     #[error("there is no store to keep the content in")]
     NoStore,
@@ -86,6 +89,7 @@ septa_core::error_hints!(ContentError {
     Self::Listing(error) => error.hint()?,
     Self::NoRoom(_) => "raise the amount to keep",
     Self::UnknownStore(_) => "update Septa, or use another folder",
+    Self::ClosedStore(_) => "open it with its group, or delete that file to serve the store to every peer",
     Self::NotHeld(_) => "add or fetch it first",
     Self::IsFolder(_) => "save it instead",
     Self::Unsupported { reason, .. } => hint_in(reason)?,
@@ -102,6 +106,7 @@ septa_core::error_codes!(ContentError {
     Self::Changed(_) => ("changed", true),
     Self::NoRoom(_) => ("limit_reached", false),
     Self::UnknownStore(_) => ("newer_format", false),
+    Self::ClosedStore(_) => ("denied", false),
     Self::NotHeld(_) => ("not_held", false),
     Self::Closed | Self::Node(AcceptError::ShutDown) => ("closed", false),
     Self::Unsupported { .. } | Self::NoStore | Self::IsFolder(_) => ("invalid_argument", false),

@@ -67,7 +67,9 @@ enum Target {
 }
 
 impl<'a> Fetch<'a> {
-    /// Adds a peer to ask first. It is dialed if necessary. Connected peers are asked in any case. Default: none.
+    /// Adds a peer to ask first. It is dialed if necessary, and is told the id. Default: none.
+    ///
+    /// Connected peers are asked too, but by a hash from which they cannot learn the id.
     pub fn from(mut self, peer: PeerId) -> Self {
         self.request.from.push(peer);
         self
@@ -89,6 +91,13 @@ impl<'a> Fetch<'a> {
     /// Calls `report` when further pieces are verified, up to once for each.
     pub fn progress(mut self, report: impl FnMut(Progress) + Send + 'a) -> Self {
         self.reporter = Reporter(Box::new(report));
+        self
+    }
+
+    /// Lets every peer that is asked learn the id.
+    #[cfg(feature = "packages")]
+    pub(crate) fn public(mut self, is_public: bool) -> Self {
+        self.request.is_public = is_public;
         self
     }
 
@@ -131,7 +140,7 @@ impl<'a> Fetch<'a> {
         Ok(self.run(Target::Store, MAX_SIZE).await?.info)
     }
 
-    /// Returns the bytes of a file, and serves them from memory until [`Content::remove_bytes`].
+    /// Returns the bytes of a file. The node keeps no copy; to serve them, pass them to [`Content::add_bytes`].
     ///
     /// # Errors
     /// The content is a folder or too large, or the peers do not deliver.

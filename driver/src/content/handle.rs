@@ -195,7 +195,7 @@ impl Content {
         self.shared().blocking(move |shared| shared.remove(&claim)).await
     }
 
-    /// Frees the memory of [`add_bytes`](Self::add_bytes) or [`Fetch::bytes`](super::Fetch::bytes). Other copies stay.
+    /// Frees the memory of [`add_bytes`](Self::add_bytes). Other copies stay.
     pub fn remove_bytes(&self, id: ContentId) {
         self.shared().with(|state, machine, _| {
             let removed = state.in_memory.remove(&id)?;

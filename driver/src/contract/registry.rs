@@ -48,7 +48,12 @@ impl Workplace {
 
     /// Follows the registry. The owner calls itself Alice.
     pub async fn follow(&self, mirrors: bool) -> Registry {
-        let team = Registry::builder(&self.node, &self.files, Self::owner()).mirror(mirrors).follow().await.unwrap();
+        let team = Registry::builder(&self.node, &self.files, Self::owner())
+            .access(crate::registry::Access::Public)
+            .mirror(mirrors)
+            .follow()
+            .await
+            .unwrap();
         if team.key() == team.owner() {
             team.admit("alice".parse().unwrap(), team.key()).await.unwrap();
         }

@@ -18,7 +18,7 @@ use super::{
     world::{LONG, clean_up, identity},
 };
 use crate::{
-    mesh::{Closed, Mesh, Problem, PublishError, SubscribeError, Topic, TopicOptions, Verdict, gossip},
+    mesh::{Closed, Mesh, Problem, PublishError, RecvError, SubscribeError, Topic, TopicOptions, Verdict, gossip},
     node::{Event, EventFilter, EventKind, Node},
     runtime::Runtime,
 };
@@ -195,7 +195,7 @@ pub async fn a_shutdown_reports_a_message_without_a_verdict(ends: &Ends) {
     let topic = topic_with_unjudged_message(ends, &alice, &bob).await;
 
     assert_eq!(bob.node.shutdown_gracefully(LONG).await.unwrap_err().unread, 1);
-    assert_eq!(topic.next().await, None);
+    assert_eq!(topic.recv().await, Err(RecvError::Closed));
     end(&[alice, bob]).await;
 }
 
@@ -206,7 +206,7 @@ pub async fn the_end_of_a_mesh_reports_a_message_without_a_verdict(ends: &Ends) 
     let topic = topic_with_unjudged_message(ends, &alice, &bob).await;
 
     bob.mesh.shutdown().await;
-    assert_eq!(topic.next().await, None);
+    assert_eq!(topic.recv().await, Err(RecvError::Closed));
     let event = events.next().await;
     assert_matches!(event, Some(Event::Unread { peer, .. }) if peer == alice.node.peer_id());
     end(&[alice, bob]).await;
@@ -230,8 +230,8 @@ pub async fn a_subscriber_that_shuts_down_at_once_has_nothing_undelivered(ends: 
 pub async fn a_shutdown_of_the_node_wakes_every_caller(ends: &Ends) {
     let members = pair(ends).await;
     let Member { mesh, topic, .. } = &members[0];
-    let (results, ()) = join(join3(topic.next(), topic.wait_for_peers(2), mesh.next_notice()), end(&members)).await;
-    assert_eq!(results, (None, Err(Closed), None));
+    let (results, ()) = join(join3(topic.recv(), topic.wait_for_peers(2), mesh.next_notice()), end(&members)).await;
+    assert_eq!(results, (Err(RecvError::Closed), Err(Closed), None));
     assert_eq!(topic.publish("late").await, Err(PublishError::Closed));
     assert_eq!(mesh.subscribe("late").unwrap_err(), SubscribeError::Closed);
     assert_eq!(topic.diagnose().problems, [Problem::Closed]);

@@ -87,7 +87,7 @@ impl MeshBuilder {
 
     /// Closes all topics to peers that cannot prove the group's key. They learn no topic and no message.
     ///
-    /// Strangers can still connect, use the node's other protocols, and take part in discovery. Default: none.
+    /// Peer exchange is closed too. Strangers can still connect, and use the node's other protocols. Default: none.
     pub fn group(mut self, group: Group) -> Self {
         self.group = Some(group);
         self
@@ -111,10 +111,10 @@ impl MeshBuilder {
         let (identity, provider) = node.signer();
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
-        let mesh = topics::Mesh::new(Gate::new(choices.apply(gossip)?, group)?);
+        let mesh = topics::Mesh::new(Gate::new(choices.apply(gossip)?, group.clone())?);
         let mailboxes = Mailboxes::new();
         let machine = node.run_observed(mesh, Some(Box::new(Dispatcher(mailboxes.clone()))))?;
-        let discovery = Discovery::start(&node, discovery)?;
+        let discovery = Discovery::start(&node, discovery, group)?;
         Ok(Mesh::new(node, machine, mailboxes, discovery))
     }
 }

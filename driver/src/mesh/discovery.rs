@@ -2,7 +2,7 @@
 
 use std::{future::poll_fn, pin::pin};
 
-use septa_core::Multiaddr;
+use septa_core::{Multiaddr, group::Group};
 use septa_mesh::{
     bootstrap::LookupId,
     discovery::{self, Config, Event},
@@ -22,8 +22,8 @@ type Machine = Running<discovery::Discovery>;
 pub(crate) struct Discovery(Machine);
 
 impl Discovery {
-    pub(crate) fn start(node: &Node, config: Config) -> Result<Self, AcceptError> {
-        let machine = node.run(discovery::Discovery::new(config, node.peer_id(), node.runtime().seed()))?;
+    pub(crate) fn start(node: &Node, config: Config, group: Option<Group>) -> Result<Self, AcceptError> {
+        let machine = node.run(discovery::Discovery::new(config, group, node.peer_id(), node.runtime().seed()))?;
         node.spawn("discovery", run(node.clone(), machine.clone()));
         Ok(Self(machine))
     }

@@ -1,5 +1,6 @@
 //! Takes the place of `discovery.rs` without the feature `discovery`: the application connects the node to its peers.
 
+use septa_core::group::Group;
 use septa_mesh::discovery::Config;
 
 use crate::node::{AcceptError, Node};
@@ -7,7 +8,7 @@ use crate::node::{AcceptError, Node};
 pub(super) struct Discovery;
 
 impl Discovery {
-    pub(super) fn start(_: &Node, _: Config) -> Result<Self, AcceptError> {
+    pub(super) fn start(_: &Node, _: Config, _: Option<Group>) -> Result<Self, AcceptError> {
         Ok(Self)
     }
 

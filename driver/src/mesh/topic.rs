@@ -82,18 +82,13 @@ impl Topic {
         self.0.mesh.publish(self.name(), data).await
     }
 
-    /// Waits for the next message. `None` after a shutdown, once the queue is empty.
-    ///
-    /// Skips messages that were dropped from the [full queue](TopicOptions::capacity); [`recv`](Self::recv) reports
-    /// them.
-    pub async fn next(&self) -> Option<Message> {
-        self.0.budget.run(&**self.0.mesh.0.node.runtime(), self.0.joined.messages.next()).await
-    }
-
     /// Waits for the next message, and reports a gap before it.
+    ///
+    /// A gap arises when the [queue](TopicOptions::capacity) is full. After a shutdown, the queued messages still follow.
     ///
     /// # Errors
     /// See [`RecvError`]. After `Lagged`, the topic still works.
+    #[doc(alias = "next")]
     pub async fn recv(&self) -> Result<Message, RecvError> {
         self.0.budget.run(&**self.0.mesh.0.node.runtime(), self.0.joined.messages.recv()).await
     }

@@ -53,7 +53,7 @@ impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
         let config =
             discovery::Config { bootstrap_config, exchange: false, mdns: true, mdns_config, ..Default::default() };
         // It serves no protocol, so it fails only on a node that was shut down.
-        self.mdns = Discovery::start(&self.node, config).ok();
+        self.mdns = Discovery::start(&self.node, config, None).ok();
     }
 
     pub(super) fn mdns_problem(&self) -> Option<String> {

@@ -185,7 +185,6 @@ impl Receiving {
                 let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
                 let report = |Progress { done, .. }| self.end.with(|receiver| receiver.set_progress(done, 0));
                 let bytes = fetch.progress(report).bytes().await?;
-                self.end.content.remove_bytes(id);
                 self.end.with(|receiver| receiver.set_progress(0, 0));
                 Some(Arc::new(Manifest::decode(&bytes).map_err(ContentError::Listing)?))
             }

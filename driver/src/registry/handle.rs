@@ -10,7 +10,7 @@ use std::{
 };
 
 use septa_core::{PeerId, ProtocolId};
-use septa_mesh::registry::{Catalogue, Conflict, Filter, Follower, Name, Need, Release, ResolveError, Spec};
+use septa_mesh::registry::{Access, Catalogue, Conflict, Filter, Follower, Name, Need, Release, ResolveError, Spec};
 
 use super::{error::RegistryError, notice::Notice, shared::Shared};
 use crate::content::Fetch;
@@ -47,6 +47,11 @@ impl Registry {
     /// The key of the registry.
     pub fn owner(&self) -> PeerId {
         self.inspect(Catalogue::owner)
+    }
+
+    /// Who can read the registry. Within the group of its content, it is public.
+    pub fn access(&self) -> &Access {
+        &self.shared().access
     }
 
     /// The key with which this node signs, and which the owner must admit.

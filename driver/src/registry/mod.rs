@@ -3,11 +3,13 @@
 //! A [`Registry`] follows the key of its owner. Every follower has the whole catalogue, and gets the packages as
 //! [`Content`](crate::content::Content). [`septa_mesh::registry`] has the rules; this module supplies tasks and files.
 //!
+//! A new registry is private. Its owner hands out the text of [`Registry::access`] as the read key.
+//!
 //! ```
 //! # use septa_driver::prelude::*;
-//! # async fn team(node: Node, owner: PeerId) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn team(node: Node, owner: PeerId, read_key: &str) -> Result<(), Box<dyn std::error::Error>> {
 //! let files = Content::open(&node, "store").await?;
-//! let team = Registry::follow(&node, &files, owner).await?;
+//! let team = Registry::builder(&node, &files, owner).access(read_key.parse()?).follow().await?;
 //! team.synced().await?;
 //! for hit in team.search("json") {
 //!     println!("{}", hit.name)
@@ -36,6 +38,6 @@ pub use error::{MAX_REGISTRIES, RegistryError};
 pub use handle::{Registry, Subscription};
 pub use notice::Notice;
 pub use septa_mesh::registry::{
-    Catalogue, Config, Conflict, Filter, FullName, InvalidKey, Label, MAX_LABELS, Major, Name, Need, Package,
+    Access, Catalogue, Config, Conflict, Filter, FullName, InvalidKey, Label, MAX_LABELS, Major, Name, Need, Package,
     ParseError, PublishError, Release, ResolveError, RestoreError, Spec, Version,
 };

@@ -28,6 +28,8 @@ pub enum Notice {
     Mirrored(Arc<Release>),
     /// The mirror leaves out releases, because the store is too small for all.
     MirrorFull,
+    /// This node's own registry had no [access](super::RegistryBuilder::access) stored, and now needs its read key.
+    NowPrivate,
 }
 
 impl fmt::Display for Notice {
@@ -41,6 +43,9 @@ impl fmt::Display for Notice {
             Self::NotMirrored(release, error) => write!(f, "{release} is not mirrored yet: {error}"),
             Self::Mirrored(release) => write!(f, "{release} is mirrored now"),
             Self::MirrorFull => write!(f, "the store is too small to mirror every release; raise the amount to keep"),
+            Self::NowPrivate => {
+                write!(f, "your registry now needs a read key; hand it out, or make the registry public")
+            }
         }
     }
 }

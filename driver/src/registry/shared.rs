@@ -12,7 +12,7 @@ use std::{
 };
 
 use septa_core::{Instant, PeerId, ProtocolId, group::Gate, machine::Protocol};
-use septa_mesh::registry::{Follower, Release};
+use septa_mesh::registry::{Access, Follower, Release};
 
 use super::{error::RegistryError, notice::Notice, store::Store};
 use crate::{
@@ -29,6 +29,7 @@ const MAX_QUEUED: usize = 256;
 pub(super) struct Shared {
     pub(super) node: Node,
     pub(super) files: Content,
+    pub(super) access: Access,
     pub(super) machine: Running<Gate<Follower>>,
     pub(super) notices: Inbox<Notice>,
     /// Publishers to look up in the DHT.
@@ -46,13 +47,20 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(node: Node, files: Content, machine: Running<Gate<Follower>>, store: Store) -> Arc<Self> {
+    pub(super) fn new(
+        node: Node,
+        files: Content,
+        access: Access,
+        machine: Running<Gate<Follower>>,
+        store: Store,
+    ) -> Arc<Self> {
         let notices = Inbox::new(MAX_QUEUED, 0);
         let sought = Inbox::new(MAX_QUEUED, 0);
         let [lonely, stopped, ended] = [(); 3].map(|()| Inbox::new(1, 0));
         let shared = Self {
             node,
             files,
+            access,
             machine,
             notices,
             sought,
@@ -131,7 +139,7 @@ impl Shared {
     }
 
     pub(super) fn fetch<'a>(&self, release: &Release) -> Fetch<'a> {
-        let fetch = self.files.fetch(release.id).max_size(release.size);
+        let fetch = self.files.fetch(release.id).max_size(release.size).public(matches!(self.access, Access::Public));
         if release.key == self.node.peer_id() || self.files.has(release.id) {
             return fetch;
         }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::PeerId;
-use septa_mesh::registry::Saved;
+use septa_mesh::registry::{Access, Saved};
 
 use super::error::RegistryError;
 use crate::{
@@ -16,6 +16,8 @@ use crate::{
 };
 
 const EXTENSION: &str = "index";
+const ACCESS_FILE: &str = "access";
+const MAX_ACCESS_LEN: u64 = 4096;
 /// Bytes by which a file can exceed `max_kept_len`. They hold the index, and what a higher setting has kept earlier.
 const MAX_EXCESS: u64 = 256 << 20;
 
@@ -61,6 +63,29 @@ impl Store {
         Ok((Self { files, owner, folder, unwritten: BTreeMap::new() }, all))
     }
 
+    /// Returns who can read the registry, if that has been stored.
+    pub(super) fn access(&self) -> Result<Option<Access>, RegistryError> {
+        let Some(path) = self.folder.as_ref().map(|folder| folder.join(ACCESS_FILE)) else { return Ok(None) };
+        let damaged =
+            || io::Error::other("it is damaged or of a later version; move it away, and give the read key again");
+        match self.files.read(&path, MAX_ACCESS_LEN) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.and_then(|bytes| Access::decode(&bytes).map(Some).ok_or_else(damaged)).map_err(at(&path)),
+        }
+    }
+
+    pub(super) fn set_access(&self, access: &Access) -> Result<(), RegistryError> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        self.replace(&folder.join(ACCESS_FILE), access.encode().as_bytes())?;
+        self.files.sync_folder(folder).map_err(at(folder))
+    }
+
+    /// A crash leaves the old file or the new one.
+    fn replace(&self, path: &Path, bytes: &[u8]) -> Result<(), RegistryError> {
+        let new = beside(path, ".new");
+        self.files.write_private(&new, bytes).and_then(|()| self.files.rename(&new, path)).map_err(at(path))
+    }
+
     /// Writes `changes`, and those that have failed before.
     pub(super) fn write(&mut self, changes: Vec<Saved>) -> Result<(), RegistryError> {
         let Some(folder) = &self.folder else { return Ok(()) };
@@ -69,11 +94,7 @@ impl Store {
             return Ok(());
         }
         for saved in self.unwritten.values() {
-            let path = folder.join(format!("{}.{EXTENSION}", saved.key()));
-            // A crash leaves the old file or the new one.
-            let new = beside(&path, ".new");
-            let written = self.files.write_private(&new, &saved.encode());
-            written.and_then(|()| self.files.rename(&new, &path)).map_err(at(&path))?;
+            self.replace(&folder.join(format!("{}.{EXTENSION}", saved.key())), &saved.encode())?;
         }
         self.files.sync_folder(folder).map_err(at(folder))?;
         self.unwritten.clear();

@@ -5,12 +5,16 @@ use std::{
     time::Duration,
 };
 
-use septa_core::group;
-use septa_mesh::registry::Event;
+use septa_core::group::{self, ExchangeGate};
+use septa_mesh::{
+    exchange::PeerExchange,
+    registry::{Access, Event},
+};
 
 use super::{notice::Notice, shared::Shared};
 use crate::{
     dht::{Dht, Key},
+    machine::Running,
     mesh::Topic,
     time::{after, within},
 };
@@ -25,14 +29,19 @@ pub(super) struct Dispatcher(pub(super) Arc<Shared>);
 
 impl Dispatcher {
     /// `place` counts the registry as followed.
-    pub(super) async fn run(self, topic: Topic, place: impl Send) {
+    pub(super) async fn run(
+        self,
+        topic: Option<Topic>,
+        exchange: Option<Running<ExchangeGate<PeerExchange>>>,
+        place: impl Send,
+    ) {
         let shared = &self.0;
         while let Some(event) = shared.machine.next().await {
             match event {
-                // Gossip would hold the head for a subscriber, and a shutdown would report it as lost. A follower that
-                // connects later compares heads anyway.
-                group::Event::Inner(Event::Gossip(_)) if topic.peers().is_empty() => {}
                 group::Event::Inner(Event::Gossip(head)) => {
+                    // Gossip would hold the head for a subscriber, and a shutdown would report it as lost. A follower
+                    // that connects later compares heads anyway.
+                    let Some(topic) = topic.as_ref().filter(|topic| !topic.peers().is_empty()) else { continue };
                     // If gossip is stuck or shut down, the machine sends the head to its neighbours itself.
                     let runtime = &**shared.node.runtime();
                     within(runtime, after(runtime, Duration::from_secs(1)), topic.publish(head)).await;
@@ -47,6 +56,9 @@ impl Dispatcher {
         }
 
         shared.stopped.close();
+        if let Some(exchange) = exchange {
+            exchange.stop().await;
+        }
         if let Err(error) = shared.save().await {
             shared.notify(Notice::NotSaved(error));
         }
@@ -116,5 +128,10 @@ pub(super) async fn find_publishers(shared: Arc<Shared>) {
 }
 
 fn dht_key(shared: &Shared) -> Key {
-    Key::registry(shared.read(|follower| follower.catalogue().owner()).as_bytes())
+    let owner = shared.read(|follower| follower.catalogue().owner());
+    match &shared.access {
+        Access::Public => Key::registry(owner.as_bytes()),
+        // Otherwise anybody who knows the owner could list the followers.
+        Access::ReadKey(key) => Key::registry(&[owner.as_bytes(), key.to_hex().as_bytes()].concat()),
+    }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use septa_core::{Multiaddr, connection::DenyReason};
 use septa_driver::{
     Node,
-    mesh::{Mesh, bootstrap},
+    mesh::{Group, Key, Mesh, MeshBuilder, bootstrap},
     node::{Component, DialFailure, Event, EventFilter, EventKind, Scope, Subscription},
 };
 
@@ -150,5 +150,34 @@ fn one_name_leads_to_several_peers_and_the_book_leads_back_to_them() {
     let _mesh = join(node, &[]);
     world.run(world.sleep(SECOND));
     assert_eq!(node.connected_peers().len(), 2);
+    world.end();
+}
+
+#[test]
+fn a_group_exchanges_peers_only_among_its_members() {
+    let world = listening(calm(), 5);
+    let group = |key| Group::new("team", Key::from_bytes([key; 32]));
+    let groups = [Some(group(1)), Some(group(1)), Some(group(1)), Some(group(2)), None];
+    let _meshes = Vec::from_iter(world.nodes.iter().zip(groups).map(|(node, group)| {
+        let builder = Mesh::builder(node).bootstrap([world.addr(0)]);
+        group.into_iter().fold(builder, MeshBuilder::group).build().unwrap()
+    }));
+    world.run(world.sleep(100 * SECOND));
+
+    assert!(world.nodes[1].connected_peers().contains(&world.peer(2)));
+    for outsider in &world.nodes[3..] {
+        assert_eq!(outsider.known_peers(), [world.peer(0)]);
+    }
+    world.end();
+}
+
+#[test]
+fn the_name_of_an_onion_service_is_not_resolved() {
+    let world = Nodes::new(calm(), 2);
+    for name in ["hidden.onion", "www.Hidden.ONION."] {
+        let addr: Multiaddr = format!("/dns/{name}/tcp/4001/p2p/{}", world.peer(1)).parse().unwrap();
+        let error = world.run(world.nodes[0].connect_to(&addr)).unwrap_err().to_string();
+        assert!(error.contains("needs Tor"), "{error}");
+    }
     world.end();
 }

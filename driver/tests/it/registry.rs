@@ -9,7 +9,7 @@ use septa_driver::{
     dht::{self, Dht},
     mesh::{Group, Key},
     prelude::*,
-    registry::{MAX_REGISTRIES, Notice, RegistryError},
+    registry::{Access, MAX_REGISTRIES, Notice, RegistryError},
 };
 use septa_mesh::kad::Censor;
 use septa_sim::Simulation;
@@ -68,6 +68,7 @@ fn a_node_follows_64_registries_and_keeps_them_apart() {
         let mut pairs = Vec::new();
         for seed in 100..100 + MAX_REGISTRIES as u8 {
             let own = Registry::builder(&alice.node, &alice.files, identity(seed).peer_id()).identity(identity(seed));
+            let own = own.access(Access::Public);
             pairs.push((own.follow().await.unwrap(), follow(&bob, seed).await.unwrap()));
         }
         bob.meet(&alice.node).await;
@@ -130,7 +131,12 @@ fn followers_and_publishers_are_found_in_the_dht() {
         let ((alice, _, _first), (bob, _, _second)) = (in_dht(host, 1).await, in_dht(host, 2).await);
         let follow_passively = async |at: &Workplace| {
             let config = registry::Config { min_followers: 0, ..Default::default() };
-            Registry::builder(&at.node, &at.files, Workplace::owner()).config(config).follow().await.unwrap()
+            Registry::builder(&at.node, &at.files, Workplace::owner())
+                .access(Access::Public)
+                .config(config)
+                .follow()
+                .await
+                .unwrap()
         };
         let (at_alice, at_bob) = (follow_passively(&alice).await, bob.follow(false).await);
         at_alice.admit("alice".parse().unwrap(), at_alice.key()).await.unwrap();
@@ -255,5 +261,59 @@ fn a_failed_save_is_reported_and_repeated_and_a_damaged_file_is_named() {
         fs::File::create(owners_file(&alice, "index")).unwrap().set_len((288 << 20) + 1).unwrap();
         let error = Registry::follow(&alice.node, &alice.files, team.owner()).await.unwrap_err().to_string();
         assert!(error.contains(".index\": it is longer than 301989888 bytes; move it away"), "{error}");
+    });
+}
+
+#[test]
+fn a_new_registry_needs_its_read_key_and_followers_remember_it() {
+    simulate(async |host| {
+        let [alice, bob, carol, stranger] =
+            [place(host, 1).await, place(host, 2).await, place(host, 3).await, place(host, 4).await];
+        let follow = async |at: &Workplace| Registry::follow(&at.node, &at.files, Workplace::owner()).await.unwrap();
+        let at_alice = follow(&alice).await;
+        at_alice.admit("alice".parse().unwrap(), at_alice.key()).await.unwrap();
+
+        for member in [&bob, &carol] {
+            let builder = Registry::builder(&member.node, &member.files, Workplace::owner());
+            builder.access(at_alice.access().clone()).follow().await.unwrap().shutdown().await;
+        }
+        // Carol has no open mesh, with which she would dial the stranger herself.
+        let _meshes = [&alice, &bob, &stranger].map(|at| Mesh::builder(&at.node).build().unwrap());
+        let (_at_bob, at_carol, at_stranger) = (follow(&bob).await, follow(&carol).await, follow(&stranger).await);
+        for (one, other) in [(&bob, &alice), (&carol, &bob), (&stranger, &alice), (&stranger, &bob)] {
+            one.meet(&other.node).await;
+        }
+        wait(&alice, 5).await;
+
+        // No head is gossiped, so this is the registry's own protocol.
+        let began = host.now();
+        let release = alice.publish(&at_alice, "tool@1.0.0", "private").await.unwrap();
+        assert_eq!(at_carol.next().await, Some(release));
+        assert!(host.now() < began + SECOND);
+
+        wait(&alice, 60).await;
+        assert!(at_stranger.followers().is_empty() && at_stranger.search("").is_empty());
+        assert!(carol.node.connection(&alice.node.peer_id()).is_some());
+        assert!(!stranger.node.known_peers().contains(&carol.node.peer_id()));
+    });
+}
+
+#[test]
+fn an_earlier_registry_is_closed_once_unless_its_owner_has_chosen() {
+    simulate(async |host| {
+        let alice = place(host, 1).await;
+        let follow = async || Registry::follow(&alice.node, &alice.files, Workplace::owner()).await.unwrap();
+        alice.follow(false).await.shutdown().await;
+        let chosen = follow().await;
+        assert!(matches!(chosen.access(), Access::Public));
+        chosen.shutdown().await;
+
+        std::fs::remove_file(owners_file(&alice, "index").with_file_name("access")).unwrap();
+        for is_first in [true, false] {
+            let team = follow().await;
+            assert!(matches!(team.access(), Access::ReadKey(_)) && team.name().is_some());
+            team.shutdown().await;
+            assert_eq!(matches!(team.next_notice().await, Some(Notice::NowPrivate)), is_first);
+        }
     });
 }

@@ -96,8 +96,9 @@ fn a_slow_reader_learns_how_many_it_missed_and_still_forwards() {
         assert_eq!(star.received(&slow), [2, 3, 4]);
         star.publish(&author, 4, 10);
         star.wait(SECOND);
-        assert!(star.run(slow.next()).unwrap().data.ends_with(b"1"));
         assert_eq!(slow.diagnose().problems, [Problem::Lagged(3)]);
+        assert_eq!(star.run(slow.recv()), Err(RecvError::Lagged(1)));
+        assert!(star.run(slow.recv()).unwrap().data.ends_with(b"1"));
     }
 }
 
@@ -288,7 +289,7 @@ fn a_shutdown_and_a_disconnect_send_the_queued_messages() {
         }
         assert_eq!(star.run(star.nodes[0].shutdown_gracefully(30 * SECOND)), Ok(()));
         star.run(star.nodes[1].shutdown_gracefully(SECOND)).unwrap();
-        assert_eq!(std::iter::from_fn(|| star.run(far.next())).count(), 16, "disconnects: {disconnects}");
+        assert_eq!(std::iter::from_fn(|| star.run(far.recv()).ok()).count(), 16, "disconnects: {disconnects}");
     }
 }
 

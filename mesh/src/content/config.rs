@@ -55,8 +55,11 @@ impl Default for Config {
 /// Settings of one fetch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request {
-    /// Peers to ask first. They are dialed if necessary. Connected peers are asked in any case. Default: none.
+    /// Peers to ask first. They are dialed if necessary, and are told the id. Default: none.
     pub from: Vec<PeerId>,
+    /// Whether every peer can be told the id, as for a public package. Other peers than `from` are otherwise asked by a
+    /// hash of the id, which release 0.1.2 does not answer. Default: false.
+    pub is_public: bool,
     /// Peers that state a larger size are ignored. Default: 4 TiB.
     pub max_size: u64,
     /// Whether each piece but the last is [checked](super::Action::Check) before it is asked for. Default: false.
@@ -69,6 +72,12 @@ pub struct Request {
 
 impl Default for Request {
     fn default() -> Self {
-        Self { from: Vec::new(), max_size: MAX_SIZE, resume: false, patience: Duration::from_secs(10) }
+        Self {
+            from: Vec::new(),
+            is_public: false,
+            max_size: MAX_SIZE,
+            resume: false,
+            patience: Duration::from_secs(10),
+        }
     }
 }

@@ -55,8 +55,8 @@ impl CopyCounter {
         let (content, peer) = self.unasked.pop_front()?;
         // Only the header of the response is needed, so this asks about page 1. For page 0, a peer would also send the
         // whole content if it is small.
-        let query = Query { content, part: Part::Have(1), wants_peers: false, insists: false };
-        Some(Open { peer, query, layout: None, since: now, timeout: TIMEOUT, depth: 0 })
+        let query = Query { content, part: Part::Have(1), wants_peers: false, insists: false, proof: None };
+        Some(Open { peer, query, is_blinded: true, layout: None, since: now, timeout: TIMEOUT, depth: 0 })
     }
 
     pub(super) fn record(&mut self, id: ContentId, peer: PeerId, has_copy: bool) {

@@ -84,7 +84,7 @@ pub enum FetchError {
 
 septa_core::error_hints!(FetchError {
     Self::NoPeers => "give the address of one that has the content",
-    Self::NotFound => "check the id, and that a holder is running",
+    Self::NotFound => "check the id and that a provider is running, and name a provider of release 0.1.2 with `from`",
     Self::HolderLeft(_) => "fetch again when it is back",
     Self::Withdrawn(_) => "its file was changed or removed",
     Self::Stalled => "try again later",

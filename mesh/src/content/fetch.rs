@@ -35,7 +35,10 @@ pub(super) enum Room {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Open {
     pub(super) peer: PeerId,
+    /// With the true id.
     pub(super) query: Query,
+    /// Whether the peer may not know the id, so that it gets a blinded request.
+    pub(super) is_blinded: bool,
     /// The size under which hashes or a piece were asked for; `None` for a `Have`.
     pub(super) layout: Option<Layout>,
     pub(super) since: Instant,
@@ -127,8 +130,10 @@ impl Fetch {
 
         let by_others = if self.latest.0 == Some(peer) { self.latest_other } else { self.latest.1 };
         let insists = now.saturating_duration_since(by_others) >= TICK;
-        let query = Query { content: self.id, part, wants_peers: wants_peers && source.referrals_left > 0, insists };
-        Some(Open { peer, query, layout, since: now, timeout, depth: source.open })
+        let wants_peers = wants_peers && source.referrals_left > 0;
+        let query = Query { content: self.id, part, wants_peers, insists, proof: None };
+        let is_blinded = !(source.knows_id || self.request.is_public || self.request.from.contains(&peer));
+        Some(Open { peer, query, is_blinded, layout, since: now, timeout, depth: source.open })
     }
 
     /// Prefers the source with the fewest open requests, which is usually the one that has just answered.

@@ -7,9 +7,11 @@
 //! piece first, because only that [proves the size](crate::hash). A folder's listing follows, then the rest in random
 //! order. A peer that sends wrong data is excluded from the fetch, and the third time within an hour it is banned.
 //!
-//! Every peer that is asked learns the id. A peer that knows an id can fetch the content, and is told other peers that
-//! have asked for it. An [`ExchangeGate`](septa_core::group::ExchangeGate) keeps both within a group.
+//! A peer that knows an id can fetch the content, and is told other peers that have asked for it. An
+//! [`ExchangeGate`](septa_core::group::ExchangeGate) keeps both within a group. A fetch tells the id only to the peers that
+//! the application names, and to peers that know it already.
 
+mod blinding;
 mod config;
 mod copy_counter;
 mod event;
@@ -36,6 +38,7 @@ use alloc::{
 };
 use core::mem;
 
+use blinding::blind;
 use bytes::Bytes;
 pub use config::{Config, Request};
 use copy_counter::CopyCounter;
@@ -76,6 +79,8 @@ pub struct Transfers {
     rng: SeedStream,
     /// Everything that is held or being fetched.
     contents: BTreeMap<ContentId, Entry>,
+    /// The ids of `contents`, by their names in blinded requests.
+    unblinded: BTreeMap<ContentId, ContentId>,
     fetches: BTreeMap<ContentId, Fetch>,
     /// The fetch that has asked for data last.
     turn: ContentId,
@@ -137,6 +142,7 @@ impl Transfers {
             local,
             rng: seed.public_stream(),
             contents: BTreeMap::new(),
+            unblinded: BTreeMap::new(),
             fetches: BTreeMap::new(),
             turn: ContentId::from_bytes([0; 32]),
             in_flight: 0,
@@ -164,6 +170,7 @@ impl Transfers {
         if self.end_fetch(&list.id(), Ok("ok")) {
             self.events.push_back(Event::Fetched(list.clone()));
         }
+        self.unblinded.insert(blind(&list.id()), list.id());
         let entry = self.contents.entry(list.id()).or_default();
         entry.list = Some(list);
         entry.since = self.serial;
@@ -177,6 +184,7 @@ impl Transfers {
     /// Stops fetching and serving content, without an event. Jobs that were polled still need their outcomes.
     pub fn remove(&mut self, id: &ContentId) {
         self.contents.remove(id);
+        self.unblinded.remove(&blind(id));
         self.end_fetch(id, Ok("cancelled"));
         let dropped: VecDeque<_>;
         (dropped, self.jobs) = mem::take(&mut self.jobs).into_iter().partition(|job| job.piece.content == *id);
@@ -193,7 +201,7 @@ impl Transfers {
     ///
     /// # Errors
     /// [`FetchError::Duplicate`], [`FetchError::TooManyFetches`] or [`FetchError::Closed`]. Nothing has changed.
-    pub fn fetch(&mut self, now: Instant, id: ContentId, mut request: Request) -> Result<(), FetchError> {
+    pub fn fetch(&mut self, now: Instant, id: ContentId, request: Request) -> Result<(), FetchError> {
         if self.is_closed {
             return Err(FetchError::Closed);
         }
@@ -204,13 +212,14 @@ impl Transfers {
             return Err(FetchError::TooManyFetches);
         }
 
-        let named = mem::take(&mut request.from);
+        let named = request.from.clone();
         let mut fetch = Fetch::new(now, id, request);
         for peer in self.neighbours.ranked(&mut self.rng) {
             fetch.sources.add_neighbour(peer);
         }
         self.fetches.insert(id, fetch);
         self.contents.insert(id, Entry { since: self.serial, ..Entry::default() });
+        self.unblinded.insert(blind(&id), id);
         for peer in named.into_iter().rev() {
             self.add_holder(now, &id, peer, &[]);
         }
@@ -218,6 +227,8 @@ impl Transfers {
     }
 
     /// Tells a running fetch of a peer that should have the content. The addresses are dialed whatever their scope.
+    ///
+    /// The peer is told the id only once it has proven that it knows the id, because anybody can claim to be a provider.
     #[doc(alias = "add_provider")]
     pub fn add_holder(&mut self, _now: Instant, id: &ContentId, peer: PeerId, addrs: &[Multiaddr]) {
         let Some(fetch) = self.fetches.get_mut(id).filter(|_| peer != self.local) else { return };

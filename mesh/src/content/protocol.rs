@@ -12,7 +12,8 @@ use septa_core::{
 
 use super::{
     Event, FetchError, PROTOCOL, Requester, Transfers,
-    fetch::{Fetch, MAX_PROBES},
+    blinding::{Proof, blind},
+    fetch::{Fetch, MAX_PROBES, Open},
     wire::{Header, MAX_ANSWER_LEN, MAX_QUESTION_LEN, Query},
 };
 use crate::hash::PIECE_SIZE;
@@ -130,11 +131,21 @@ impl Exchange for Transfers {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         let (requester, open) = match self.ask(now) {
             Some(open) => (Requester::Fetch, open),
-            None => (Requester::CopyCounter, self.copy_counter.ask(now)?),
+            None => {
+                let open = self.copy_counter.ask(now)?;
+                let knows_id = self.contents.get(&open.query.content).is_some_and(|it| it.crowd.contains(&open.peer));
+                (Requester::CopyCounter, Open { is_blinded: !knows_id, ..open })
+            }
         };
+
+        let mut query = open.query;
+        if open.is_blinded {
+            query.proof = Some(Proof::new(&query.content, &self.local, &open.peer));
+            query.content = blind(&query.content);
+        }
         let id = self.next_serial();
         self.open.insert(id, (requester, open));
-        Some(Question { id, to: open.peer, body: open.query.encode(), timeout: open.timeout })
+        Some(Question { id, to: open.peer, body: query.encode(), timeout: open.timeout })
     }
 
     fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
@@ -142,6 +153,9 @@ impl Exchange for Transfers {
         self.in_flight = self.in_flight.saturating_sub(open.layout.is_some().into());
         let response = response.and_then(|response| {
             let (header, data) = Header::decode(&response).map_err(|_| Failure::Violation)?;
+            if open.is_blinded && header.proof != Some(Proof::new(&open.query.content, &open.peer, &self.local)) {
+                return Ok((Header::default(), Bytes::new()));
+            }
             Ok((header, response.slice_ref(data)))
         });
         let verdict = if matches!(response, Err(Failure::Violation)) { Err(Violation) } else { Ok(()) };
@@ -163,8 +177,18 @@ impl Exchange for Transfers {
         request_id: Inquiry,
         body: Bytes,
     ) -> Result<Reply, Violation> {
-        let query = Query::decode(&body)?;
-        Ok(if self.refuses_requests() { Reply::Never } else { self.serve(now, *from, request_id, query) })
+        let mut query = Query::decode(&body)?;
+        if self.refuses_requests() {
+            return Ok(Reply::Never);
+        }
+
+        if let Some(proof) = query.proof {
+            match self.unblinded.get(&query.content) {
+                Some(id) if proof == Proof::new(id, from, &self.local) => query.content = *id,
+                _ => return Ok(Reply::Now(Header::default().encode().into())),
+            }
+        }
+        Ok(self.serve(now, *from, request_id, query))
     }
 
     /// Any response would be a statement about the content. After a reset, the peer asks others and tries again later.

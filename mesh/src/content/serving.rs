@@ -11,7 +11,7 @@ use super::{
     Action, Event, FetchError, Outcome, Piece, Purpose, Transfers,
     map::page_of,
     pieces::Pieces,
-    wire::{Header, MAX_WHOLE_SIZE, Part, Query, Status},
+    wire::{Header, MAX_WHOLE_SIZE, Part, Proof, Query, Status},
 };
 use crate::hash::{ContentId, Hash, HashList, Layout, PAGE_PIECES};
 
@@ -155,6 +155,7 @@ impl Transfers {
             Some(Stock::Partial(pieces)) => Some(pieces.map(query.part.page()).cloned().unwrap_or_default()),
             _ => None,
         };
-        Header { status, layout: stock.map(Stock::layout), map, peers }.encode()
+        let proof = query.proof.map(|_| Proof::new(&query.content, &self.local, to));
+        Header { status, layout: stock.map(Stock::layout), map, peers, proof }.encode()
     }
 }

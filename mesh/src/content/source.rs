@@ -59,6 +59,8 @@ pub(super) struct Source {
     pub(super) peer: PeerId,
     /// Whether the peer is asked again after a failure: the application has named it, or it has had the content.
     pub(super) is_kept: bool,
+    /// Whether the peer has shown that it knows the id, or such a peer has named it.
+    pub(super) knows_id: bool,
     pub(super) offer: Option<Offer>,
     /// Whether the offer had nothing to ask for, and nothing has changed since.
     pub(super) is_exhausted: bool,
@@ -80,6 +82,7 @@ impl Source {
         Self {
             peer,
             is_kept,
+            knows_id: false,
             offer: None,
             is_exhausted: false,
             open: 0,

@@ -62,7 +62,11 @@ impl Sources {
 
     /// Adds a peer that is said to fetch or hold the content. False if it is known, or there is no room.
     pub(super) fn add_referred(&mut self, peer: PeerId) -> bool {
-        self.wants_referrals() && self.insert(peer, false)
+        let is_new = self.wants_referrals() && self.insert(peer, false);
+        if let Some(source) = self.get_mut(&peer) {
+            source.knows_id = true;
+        }
+        is_new
     }
 
     /// Makes the next candidate a source, if there is room, and returns its index.

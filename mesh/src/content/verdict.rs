@@ -65,6 +65,7 @@ impl Fetch {
         self.explain(if header.layout.is_some() { FetchError::Stalled } else { FetchError::NotFound });
         let source = self.sources.get_mut(&peer)?;
         source.offer = header.layout.map(|layout| Offer { layout, page: part.page(), map: header.map });
+        source.knows_id = true;
         source.is_kept |= source.is_complete();
         source.is_exhausted = false;
         source.failures = 0;

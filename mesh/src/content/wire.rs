@@ -9,8 +9,8 @@ use septa_core::{
     protobuf::{Reader, Writer},
 };
 
-pub use super::map::Map;
 use super::map::page_of;
+pub use super::{blinding::Proof, map::Map};
 use crate::hash::{ContentId, Layout, PIECE_SIZE};
 
 /// Maximum number of peers that a response names. Bounds the dials that one response can cause.
@@ -29,10 +29,12 @@ const QUERY_PART: u32 = 2;
 const QUERY_NUMBER: u32 = 3;
 const QUERY_WANTS_PEERS: u32 = 4;
 const QUERY_INSISTS: u32 = 5;
+const QUERY_PROOF: u32 = 6;
 const HEADER_STATUS: u32 = 1;
 const HEADER_SIZE: u32 = 2;
 const HEADER_MAP: u32 = 3;
 const HEADER_PEER: u32 = 4;
+const HEADER_PROOF: u32 = 5;
 const PEER_ID: u32 = 1;
 const PEER_ADDR: u32 = 2;
 
@@ -63,7 +65,7 @@ impl Part {
 /// A request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Query {
-    /// The content.
+    /// The id of the content, or with a `proof` the hash of that id.
     pub content: ContentId,
     /// The wanted part.
     pub part: Part,
@@ -71,6 +73,8 @@ pub struct Query {
     pub wants_peers: bool,
     /// Whether the requester gets nothing from other peers, and would rather wait than be sent to them.
     pub insists: bool,
+    /// Makes the request blinded, for a peer that may not know the id.
+    pub proof: Option<Proof>,
 }
 
 impl Query {
@@ -83,12 +87,16 @@ impl Query {
             Part::Piece(piece) => (3, piece),
         };
         let mut out = Vec::with_capacity(48);
-        Writer::new(&mut out)
+        let mut writer = Writer::new(&mut out);
+        writer
             .bytes(QUERY_CONTENT, self.content.as_bytes())
             .uint64(QUERY_PART, part)
             .uint64(QUERY_NUMBER, number.into())
             .uint64(QUERY_WANTS_PEERS, self.wants_peers.into())
             .uint64(QUERY_INSISTS, self.insists.into());
+        if let Some(proof) = &self.proof {
+            writer.bytes(QUERY_PROOF, proof.as_bytes());
+        }
         out.into()
     }
 
@@ -106,6 +114,7 @@ impl Query {
         let mut number = 0;
         let mut wants_peers = false;
         let mut insists = false;
+        let mut proof = None;
 
         for field in Reader::new(bytes) {
             match field.ok()? {
@@ -114,12 +123,13 @@ impl Query {
                 (QUERY_NUMBER, value) => number = u32::try_from(value.uint64().ok()?).ok()?,
                 (QUERY_WANTS_PEERS, value) => wants_peers = value.uint64().ok()? != 0,
                 (QUERY_INSISTS, value) => insists = value.uint64().ok()? != 0,
+                (QUERY_PROOF, value) => proof = Some(Proof::from_slice(value.bytes().ok()?)?),
                 _ => {}
             }
         }
 
         let part = *[Part::Have(number), Part::Top, Part::Hashes(number), Part::Piece(number)].get(part)?;
-        Some(Self { content: content?, part, wants_peers, insists })
+        Some(Self { content: content?, part, wants_peers, insists, proof })
     }
 }
 
@@ -148,6 +158,8 @@ pub struct Header {
     pub map: Option<Map>,
     /// Peers that hold or fetch the content, each with a TCP address.
     pub peers: Vec<(PeerId, Multiaddr)>,
+    /// Set in the response to a blinded request. Without it, that response counts as [`Status::Gone`].
+    pub proof: Option<Proof>,
 }
 
 impl Header {
@@ -166,6 +178,9 @@ impl Header {
             let mut entry = Vec::new();
             Writer::new(&mut entry).bytes(PEER_ID, peer.as_bytes()).bytes(PEER_ADDR, addr.as_bytes());
             writer.bytes(HEADER_PEER, &entry);
+        }
+        if let Some(proof) = &self.proof {
+            writer.bytes(HEADER_PROOF, proof.as_bytes());
         }
         [u16::try_from(fields.len()).unwrap_or(u16::MAX).to_be_bytes().as_slice(), &fields].concat()
     }
@@ -192,6 +207,7 @@ impl Header {
                 (HEADER_MAP, value) => header.map = Some(Map::decode(value.bytes().ok()?)?),
                 (HEADER_PEER, _) if header.peers.len() == MAX_REFERRALS => return None,
                 (HEADER_PEER, value) => header.peers.extend(parse_peer(value.bytes().ok()?)),
+                (HEADER_PROOF, value) => header.proof = Some(Proof::from_slice(value.bytes().ok()?)?),
                 _ => {}
             }
         }

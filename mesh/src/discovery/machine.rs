@@ -14,6 +14,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed,
     connection::Tracking,
+    group::{ExchangeGate, Group},
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::{Component, Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
@@ -22,7 +23,7 @@ use septa_core::{
 use super::{Config, Event, local::Local};
 use crate::{
     bootstrap::{self, Bootstrap, LookupId},
-    exchange::PeerExchange,
+    exchange::{PROTOCOL, PeerExchange},
     mdns::{Interface, Mdns},
 };
 
@@ -30,7 +31,7 @@ use crate::{
 #[derive(Debug)]
 pub struct Discovery {
     bootstrap: Bootstrap,
-    exchange: Option<PeerExchange>,
+    exchange: Option<ExchangeGate<PeerExchange>>,
     local: Option<Local>,
     /// The ways that wait for each dial. Each limits its own dials.
     dials: BTreeMap<Multiaddr, Vec<Way>>,
@@ -45,12 +46,16 @@ enum Way {
 }
 
 impl Discovery {
-    /// Creates the machine of the node `local`.
-    pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+    /// Creates the machine of the node `local`. With a `group`, it exchanges peers only with that group's members.
+    pub fn new(config: Config, group: Option<Group>, local: PeerId, mut seed: Seed) -> Self {
         let mdns = Mdns::new(config.mdns_config, local, seed.child("mdns")).with_service(config.mdns_service);
         Self {
             bootstrap: Bootstrap::new(config.bootstrap_config, config.bootstrap, seed.child("bootstrap")),
-            exchange: config.exchange.then(|| PeerExchange::new(config.exchange_config, local, seed.child("exchange"))),
+            exchange: config
+                .exchange
+                .then(|| PeerExchange::new(config.exchange_config, local, seed.child("exchange")))
+                // The name of the protocol is short enough for a gate.
+                .and_then(|exchange| exchange.into_gate(PROTOCOL, group).ok()),
             local: config.mdns.then(|| Local::new(mdns)),
             dials: BTreeMap::new(),
             is_closed: false,
@@ -102,7 +107,7 @@ impl Discovery {
     /// Returns a sentence for each way that fails.
     pub fn problems(&self) -> Vec<String> {
         let bootstrap = self.bootstrap.problem().map(ToString::to_string);
-        let exchange = self.exchange.as_ref().and_then(PeerExchange::problem).map(ToString::to_string);
+        let exchange = self.exchange.as_ref().and_then(|gate| gate.inner().problem()).map(ToString::to_string);
         self.local.iter().filter_map(Local::problem).chain(bootstrap).chain(exchange).collect()
     }
 
@@ -217,6 +222,9 @@ impl Protocol for Discovery {
     }
 
     fn poll_event(&mut self) -> Option<Event> {
+        // The mesh's own gate reports the strangers.
+        while self.exchange.as_mut().and_then(Protocol::poll_event).is_some() {}
+
         if self.is_closed {
             return self.local.as_mut()?.poll_packet();
         }

@@ -9,6 +9,8 @@
 //!
 //! Only IP addresses are exchanged, and no circuits. Private addresses, including 100.64.0.0/10, are neither sent nor
 //! accepted over a public connection. Loopback addresses pass only over loopback.
+//!
+//! A peer that runs a protocol in a closed group is named only by an exchange that is closed, too.
 
 mod client;
 #[cfg(feature = "testing")]
@@ -29,8 +31,9 @@ use bytes::Bytes;
 pub use client::MAX_DIALS_PER_ANSWER;
 use neighbour::Neighbour;
 use septa_core::{
-    Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
+    Instant, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
     connection::Tracking,
+    group::{ExchangeGate, Group},
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::Rate,
     node::{Dialed, FailedAttempt, Scope},
@@ -80,6 +83,9 @@ pub enum Problem {
 pub struct PeerExchange {
     config: Config,
     local: PeerId,
+    protocol: [ProtocolId; 1],
+    /// The name under which neighbours serve the protocol. A group's gate changes it.
+    served_as: ProtocolId,
     rng: SeedStream,
     neighbours: BTreeMap<PeerId, Neighbour>,
     /// Neighbours that can be asked.
@@ -106,6 +112,8 @@ impl PeerExchange {
         Self {
             config,
             local,
+            protocol: [PROTOCOL],
+            served_as: PROTOCOL,
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             servers: BTreeSet::new(),
@@ -122,6 +130,22 @@ impl PeerExchange {
         }
     }
 
+    /// Closes the machine to peers outside `group`. Each further one on a node needs another `protocol` than [`PROTOCOL`].
+    ///
+    /// # Errors
+    /// See [`ExchangeGate::new`].
+    pub fn into_gate(
+        self,
+        protocol: ProtocolId,
+        group: Option<Group>,
+    ) -> Result<ExchangeGate<Self>, InvalidProtocolId> {
+        let mut gate = ExchangeGate::new(Self { protocol: [protocol], ..self }, group)?;
+        if let Some(name) = gate.served().first().cloned() {
+            gate.inner_mut().served_as = name;
+        }
+        Ok(gate)
+    }
+
     /// Returns why the node has not got beyond its first neighbour, if that is so.
     pub fn problem(&self) -> Option<&Problem> {
         self.problem.as_ref().filter(|_| self.neighbours.len() == 1)
@@ -129,8 +153,8 @@ impl PeerExchange {
 
     fn classify(&mut self, peer: PeerId) {
         let neighbour = self.neighbours.get(&peer);
-        for (set, protocol) in [(&mut self.servers, Some(&PROTOCOL)), (&mut self.useful, self.config.protocol.as_ref())]
-        {
+        let sets = [(&mut self.servers, Some(&self.served_as)), (&mut self.useful, self.config.protocol.as_ref())];
+        for (set, protocol) in sets {
             if neighbour.is_some_and(|neighbour| neighbour.serves(protocol)) {
                 set.insert(peer);
             } else {
@@ -144,7 +168,7 @@ impl Protocol for PeerExchange {
     type Event = Infallible;
 
     fn protocols(&self) -> &[ProtocolId] {
-        const { &[PROTOCOL] }
+        &self.protocol
     }
 
     fn is_best_effort(&self) -> bool {

@@ -51,6 +51,11 @@ impl Neighbour {
         protocol.is_none_or(|protocol| self.protocols.contains(protocol))
     }
 
+    /// Whether the peer runs a protocol in a closed group.
+    pub(super) fn is_in_group(&self) -> bool {
+        self.protocols.iter().any(is_of_group)
+    }
+
     /// The address at which this node has reached the peer, if the peer has signed it. A signature alone proves none.
     pub(super) fn proven(&self) -> Option<&Multiaddr> {
         self.confirmed.as_ref().filter(|addr| self.record.as_ref().is_some_and(|it| signed(it, addr).is_some()))
@@ -79,4 +84,8 @@ impl Neighbour {
         }
         addrs
     }
+}
+
+pub(super) fn is_of_group(protocol: &ProtocolId) -> bool {
+    protocol.as_str().starts_with(septa_core::group::PROTOCOL_PREFIX)
 }

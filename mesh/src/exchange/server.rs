@@ -11,7 +11,11 @@ use septa_core::{
     node::Dialed,
 };
 
-use super::{PeerExchange, wire};
+use super::{
+    PeerExchange,
+    neighbour::{Neighbour, is_of_group},
+    wire,
+};
 use crate::sample::shuffled;
 
 /// Maximum number of running dial-backs. Stops peers behind firewalls from occupying all dial slots of the node.
@@ -78,7 +82,9 @@ impl PeerExchange {
     fn answer(&mut self, to: &PeerId, protocol: Option<&ProtocolId>) -> Reply {
         let Some(requester) = self.neighbours.get(to) else { return Reply::Never };
         let others = self.neighbours.iter().filter(|(peer, other)| *peer != to && other.confirmed.is_some()).collect();
-        let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| other.serves(protocol));
+        let is_closed = is_of_group(&self.served_as);
+        let fits = |other: &Neighbour| other.serves(protocol) && (is_closed || !other.is_in_group());
+        let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| fits(other));
         Reply::Now(wire::encode_response(fitting.filter_map(|(_, other)| other.offer(requester))))
     }
 }

@@ -11,6 +11,7 @@
 //! * A follower that meets another index of its own key merges it, and signs the result.
 //! * Heads do not expire. So an attacker who controls all peers of a node can hide news from it.
 
+mod access;
 mod catalogue;
 mod config;
 mod error;
@@ -31,6 +32,7 @@ mod spec;
 mod tests;
 pub(crate) mod wire;
 
+pub use access::Access;
 pub use catalogue::{Catalogue, Conflict, MAX_CONFLICTS, MAX_WORDS};
 pub use config::{Config, MAX_PUBLISHERS};
 pub use error::{InvalidKey, ParseError, PublishError, ResolveError, RestoreError};

@@ -79,7 +79,7 @@ impl MeshBuilder {
 
     /// Closes all topics to peers that cannot prove the group's key. They learn no topic and no message.
     ///
-    /// Strangers can still connect, use the host's other protocols, and take part in discovery. Default: none.
+    /// Peer exchange is closed too. Strangers can still connect, and use the host's other protocols. Default: none.
     pub fn group(self, group: Group) -> Self {
         Self { group: Some(group), ..self }
     }
@@ -127,7 +127,7 @@ impl MeshBuilder {
         identity: Arc<Identity>,
     ) -> Result<Running<Mesh>, StartError> {
         let (provider, mut seed) = host.equip(identity.peer_id())?;
-        let discovery = Discovery::new(self.discovery, identity.peer_id(), seed.child("discovery"));
+        let discovery = Discovery::new(self.discovery, self.group.clone(), identity.peer_id(), seed.child("discovery"));
         let unix_nanos = u64::try_from(unix_time.as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(self.gossip, identity.clone(), provider, seed, now, unix_nanos)?;
         let mut mesh = Mesh::new(Gate::new(self.choices.apply(gossip)?, self.group)?);

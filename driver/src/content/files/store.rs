@@ -26,6 +26,8 @@ use crate::{
 const VERSION_FILE: &str = "septa-store";
 const VERSION: &[u8] = b"septa content store 1\n";
 const LOCK_FILE: &str = "septa-store.lock";
+/// An empty file that marks a store which a closed group has used.
+const CLOSED_FILE: &str = "septa-store.closed";
 const DATA: &str = "data";
 const RECORD: &str = "record";
 const NEW_RECORD: &str = "record-new";
@@ -50,11 +52,12 @@ pub(crate) struct Found {
 }
 
 impl Store {
-    pub(crate) fn open(volume: Volume, path: &Path) -> Result<(Self, Vec<Found>)> {
+    pub(crate) fn open(volume: Volume, path: &Path, has_group: bool) -> Result<(Self, Vec<Found>)> {
         volume.create_private_folder(path)?;
         let root = volume.files.canonicalize(path).at(path)?;
         let store = Self { _lock: volume.lock(&root.join(LOCK_FILE))?, volume, root };
         store.check_version()?;
+        store.check_group(has_group)?;
         // What is found counts as stored, even if its writer has died before these steps.
         store.volume.sync_folder(&store.root)?;
         store.volume.files.sync_path(&store.root).at(path)?;
@@ -79,6 +82,16 @@ impl Store {
                 self.volume.write_whole(&path, VERSION)
             }
             _ => Err(ContentError::UnknownStore(path)),
+        }
+    }
+
+    /// Remembers that the store is closed, so that a later start cannot serve it to everybody by mistake.
+    fn check_group(&self, has_group: bool) -> Result<()> {
+        let path = self.root.join(CLOSED_FILE);
+        match (read(&self.volume.files, &path, 4096)?, has_group) {
+            (None, true) => self.volume.write_whole(&path, &[]),
+            (Some(_), false) => Err(ContentError::ClosedStore(path)),
+            _ => Ok(()),
         }
     }
 

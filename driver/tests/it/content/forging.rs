@@ -67,7 +67,8 @@ fn forged_bytes_are_never_saved_and_the_third_time_bans() {
         let source = row.write("file", len);
         let forger = Forger::new(fs::read(&source).unwrap(), at);
         let (id, forger) = (forger.list.id(), row.nodes[0].run(forger).unwrap());
-        assert_fails!(row.run(bob.fetch(id).save(row.at("to/copy"))), ContentError::Fetch(FetchError::Corrupt(_)));
+        let fetch = bob.fetch(id).from(row.nodes[0].peer_id());
+        assert_fails!(row.run(fetch.save(row.at("to/copy"))), ContentError::Fetch(FetchError::Corrupt(_)));
         assert!(!row.at("to/copy").exists() && !bob.has(id));
         row.run(forger.stop());
 

@@ -171,3 +171,31 @@ fn records_of_version_1_that_name_the_users_files_open() {
         row.take_copy(&path);
     }
 }
+
+#[test]
+fn a_store_that_a_group_has_used_needs_a_group() {
+    let row = Row::new(1);
+    let group = septa_core::group::Group::new("team", septa_core::group::Key::from_bytes([1; 32]));
+    let closed = || row.open(0, |builder| builder.store(row.at("store")).group(group.clone()));
+    row.run(closed().shutdown());
+
+    let Err(ContentError::ClosedStore(marker)) = row.run(Content::open(&row.nodes[0], row.at("store"))) else {
+        panic!("the store has opened to everybody");
+    };
+    row.run(closed().shutdown());
+
+    fs::remove_file(marker).unwrap();
+    assert!(row.with_store(0, 100).group().is_none());
+}
+
+#[test]
+fn fetched_bytes_belong_only_to_the_caller() {
+    let row = Row::new(2);
+    let alice = row.without_store(0);
+    let bob = row.without_store(1);
+    let id = row.run(alice.add_bytes(vec![7; 600_000])).unwrap();
+
+    let bytes = row.run(bob.fetch(id).bytes()).unwrap();
+    assert!(!bob.has(id) && bytes.is_unique() && bytes.len() == 600_000);
+    assert!(row.run(alice.fetch(id).bytes()).is_ok() && alice.has(id));
+}

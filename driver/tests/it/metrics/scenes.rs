@@ -195,6 +195,7 @@ pub(super) fn changing_members() -> Vec<Snapshot> {
 
 pub(super) fn saving_and_publishing() -> Vec<Snapshot> {
     let (stage, options) = (Stage::new(|builder| builder), ClusterOptions::new("shop", Key::from_bytes([7; 32])));
+    stage.run(septa_driver::Disk::new(stage.node.runtime().clone()).create_dir_all("state")).unwrap();
     let store = septa_driver::cluster::SnapshotDir::new(&stage.node, "state");
     let cluster = Cluster::start(&stage.node, options.owners(1).snapshots(store)).unwrap();
     stage.watch(&cluster);

@@ -69,7 +69,7 @@ async fn reads_and_answers_a_guest(program: Program) {
     let listed = String::from_utf8(keygen(&["-lf", "key"]).await).unwrap();
     let mut command = septa().await;
     command.args(["chat", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0", "--topic", TOPIC, &stock.addr]);
-    command.args(["--ssh", "0", "--authorized-keys", "key.pub", "--host-key", "host"]).current_dir(&folder);
+    command.args(["--open", "--ssh", "0", "--authorized-keys", "key.pub", "--host-key", "host"]).current_dir(&folder);
     let mut hub =
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let mut notices = BufReader::new(hub.stderr.take().unwrap()).lines();

@@ -1,6 +1,7 @@
 //! One machine, with peers and a disk that the test plays. The hash of a piece stands for its bytes.
 
 mod blame;
+mod blinding;
 mod failures;
 mod fetching;
 mod limits;
@@ -17,7 +18,7 @@ use septa_core::{
 };
 
 use super::{
-    wire::{Header, Map, Part, Query, Status},
+    wire::{Header, Map, Part, Proof, Query, Status},
     *,
 };
 use crate::hash::{Kind, Layout, PIECE_SIZE};
@@ -60,6 +61,15 @@ fn honest(list: &HashList, part: Part) -> Option<Response> {
 /// Proves the size, and then leaves requests for pieces open.
 fn stalling(list: &HashList, part: Part) -> Option<Response> {
     honest(list, part).filter(|_| !matches!(part, Part::Piece(piece) if piece != list.layout().last_piece()))
+}
+
+/// Makes a response come from a peer that knows the id.
+fn with_proof(machine: &Transfers, request: u64, response: Bytes) -> Bytes {
+    let (Some((_, open)), Ok((header, data))) = (machine.open.get(&request), Header::decode(&response)) else {
+        return response;
+    };
+    let proof = Some(Proof::new(&open.query.content, &open.peer, &machine.local));
+    [&Header { proof, ..header }.encode(), data].concat().into()
 }
 
 struct Rig {
@@ -123,7 +133,12 @@ impl Rig {
             jobs.extend(iter::from_fn(|| machine.poll_disk()));
             let before = open.len() + jobs.len();
             jobs.retain(|job| disk(job).map(|outcome| machine.handle_disk(*now, job.id, outcome)).is_none());
-            open.retain(|&(id, peer, part)| peers(peer, part).map(|it| machine.handle_answer(*now, id, it)).is_none());
+            open.retain(|&(id, peer, part)| {
+                let Some(response) = peers(peer, part) else { return true };
+                let response = response.map(|bytes| with_proof(machine, id, bytes));
+                let _ = machine.handle_answer(*now, id, response);
+                false
+            });
             if open.len() + jobs.len() == before {
                 return;
             }
@@ -184,5 +199,5 @@ impl Rig {
 }
 
 fn query(list: &HashList, part: Part) -> Query {
-    Query { content: list.id(), part, wants_peers: true, insists: true }
+    Query { content: list.id(), part, wants_peers: true, insists: true, proof: None }
 }

@@ -8,10 +8,10 @@ use crate::{content::wire::MAX_ANSWER_LEN, hash::MAX_SIZE, testing::fuzz};
 #[test]
 fn the_format_is_stable() {
     let content = ContentId::from_bytes([0xaa; 32]);
-    let query = Query { content, part: Part::Piece(300), wants_peers: true, insists: false };
+    let query = Query { content, part: Part::Piece(300), wants_peers: true, insists: false, proof: None };
     assert_eq!(hex::encode(query.encode()), std::format!("0a20{content}100318ac0220012800"));
     let peers = vec![(peer_id(1), "/ip4/10.0.0.1/tcp/80".parse().unwrap())];
-    let mut header = Header { status: Status::Busy, layout: Layout::new(5), map: None, peers };
+    let mut header = Header { status: Status::Busy, layout: Layout::new(5), peers, ..Header::default() };
     header.map.insert(Map::default()).insert(9);
     assert_eq!(
         hex::encode(header.encode()),

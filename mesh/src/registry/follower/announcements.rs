@@ -21,6 +21,8 @@ pub(super) struct Announcements {
     /// When to check that each of them has had its effect.
     checks: BTreeSet<(Instant, PeerId)>,
     is_own_unpublished: bool,
+    /// If set, no head is gossiped, so each is offered to all neighbours.
+    pub(super) avoids_topic: bool,
 }
 
 #[derive(Debug)]
@@ -63,8 +65,8 @@ impl Follower {
 
     /// Spreads a head that this node has just signed.
     pub(super) fn publish_own(&mut self, now: Instant) {
-        self.announcements.is_own_unpublished = true;
-        if let Some(head) = self.head(&self.key()).cloned() {
+        if let Some(head) = self.head(&self.key()).filter(|_| !self.announcements.avoids_topic).cloned() {
+            self.announcements.is_own_unpublished = true;
             self.note_gossiped(now, head);
         }
         self.offer(now, self.key());

@@ -21,7 +21,7 @@ use septa_core::{
     Identity, Instant, PeerId, ProtocolId, Seed, SeedStream, crypto::Provider, machine::Peer, metrics::Tally,
 };
 
-use super::{Catalogue, Config, Conflict, Head, InvalidKey, Release, Saved, head::signing_key, ledger::Ledger};
+use super::{Access, Catalogue, Config, Conflict, Head, InvalidKey, Release, Saved, head::signing_key, ledger::Ledger};
 use crate::sample::shuffled;
 use announcements::Announcements;
 use neighbour::Neighbour;
@@ -80,6 +80,10 @@ pub struct Follower {
     searches: Tally,
 }
 
+fn protocol_of(name: &[u8]) -> Option<ProtocolId> {
+    ProtocolId::new(&format!("{PROTOCOL_PREFIX}{:.16}", blake3::hash(name).to_hex().as_str())).ok()
+}
+
 /// The search for further followers.
 #[derive(Debug)]
 struct Search {
@@ -113,7 +117,6 @@ impl Follower {
         saved: Vec<Saved>,
     ) -> Result<Self, InvalidKey> {
         signing_key(&owner)?;
-        let name = format!("{PROTOCOL_PREFIX}{:.16}", blake3::hash(owner.as_bytes()).to_hex().as_str());
         let mut ledger = Ledger::new(owner, identity, provider, config.max_kept_len);
         ledger.restore(saved);
 
@@ -121,7 +124,7 @@ impl Follower {
         let conflicts = ledger.catalogue.conflicts().len();
         Ok(Self {
             config: Config { compare_interval: config.compare_interval.max(MIN_INTERVAL), ..config },
-            protocol: [ProtocolId::new(&name).map_err(|_| InvalidKey(owner))?],
+            protocol: [protocol_of(owner.as_bytes()).ok_or(InvalidKey(owner))?],
             reported: Reported { releases, conflicts, exhausted: ledger.exhausted.len() },
             ledger,
             neighbours: BTreeMap::new(),
@@ -136,6 +139,22 @@ impl Follower {
             searches: Tally::default(),
             search: Search { next: Instant::EPOCH, interval: MIN_INTERVAL, is_unreported: false, found: Vec::new() },
         })
+    }
+
+    /// Hides a registry that has a read key from other peers. Run the result behind the gate of [`Access::group`].
+    ///
+    /// The name of the protocol then no longer shows the owner. New heads go from follower to follower instead of over
+    /// the [topic](Self::topic), because any peer can subscribe to that.
+    #[must_use]
+    pub fn with_access(mut self, access: &Access) -> Self {
+        if let Access::ReadKey(key) = access
+            && let Some(protocol) =
+                protocol_of(&[self.catalogue().owner().as_bytes(), key.to_hex().as_bytes()].concat())
+        {
+            self.protocol = [protocol];
+            self.announcements.avoids_topic = true;
+        }
+        self
     }
 
     /// The publishers and releases that this node knows.

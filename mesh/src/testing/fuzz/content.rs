@@ -15,7 +15,7 @@ use septa_core::{
 use crate::{
     content::{
         Action, Config, Event, Job, Outcome, Request, Transfers,
-        wire::{Header, MAX_REFERRALS, Map, Part, Query, Status},
+        wire::{Header, MAX_REFERRALS, Map, Part, Proof, Query, Status},
     },
     hash::{HashList, Kind, Layout, PIECE_SIZE},
 };
@@ -100,7 +100,8 @@ fn response(list: &HashList, request: &Question, input: &mut Input<'_>) -> Resul
         Part::Piece(number) => list.pieces().get(number as usize).map_or(&[][..], |hash| hash),
     };
     let status = if data.is_empty() { Status::NoData } else { Status::Data };
-    let mut header = Header { status, layout: Some(list.layout()), ..Header::default() };
+    let proof = Some(Proof::new(&list.id(), &request.to, &peer_id(9)));
+    let mut header = Header { status, layout: Some(list.layout()), proof, ..Header::default() };
     match input.below(16) {
         1 => return Err([Failure::TimedOut, Failure::Reset, Failure::Unreachable][input.below(3)]),
         2 => header.status = [Status::Gone, Status::Data, Status::NoData, Status::Busy][input.below(4)],
@@ -108,6 +109,7 @@ fn response(list: &HashList, request: &Question, input: &mut Input<'_>) -> Resul
         4 => header.layout = Layout::new(list.layout().size() - 1),
         5 => header.map.insert(Map::default()).insert(input.below(16) as u32),
         6 => data = &[7; 32],
+        7 => header.proof = None,
         _ => {}
     }
     Ok([&header.encode(), data].concat())

@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::PeerId;
-use septa_driver::mesh::{Mesh, Message, Topic, TopicOptions, Verdict};
+use septa_driver::mesh::{Mesh, Message, RecvError, Topic, TopicOptions, Verdict};
 use septa_mesh::gossip::{Config, wire::Origin};
 
 use crate::{
@@ -128,7 +128,13 @@ impl Workload {
     }
 
     async fn receive(&self, member: &Member, topic: &Topic) {
-        while let Some(message) = topic.next().await {
+        loop {
+            let message = match topic.recv().await {
+                Ok(message) => message,
+                // The ledger notices the messages that are missing.
+                Err(RecvError::Lagged(_)) => continue,
+                Err(RecvError::Closed) => break,
+            };
             if let Err(invariant) = self.record(member, &message) {
                 let why = format!("node {} got {:?} of {}", member.place + 1, message.seqno, message.from);
                 member.referee().blame(invariant, why);

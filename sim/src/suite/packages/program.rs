@@ -8,7 +8,7 @@ use septa_driver::{
     content::{Content, ContentError},
     dht::Dht,
     node::Intent,
-    registry::{FullName, Name, Package, Registry, RegistryError, Release},
+    registry::{Access, FullName, Name, Package, Registry, RegistryError, Release},
     runtime::Runtime,
 };
 
@@ -53,7 +53,11 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
         let (runtime, disk, host) = (&*boot.runtime, Disk::new(boot.runtime.clone()), boot.identity.peer_id());
         let files = with_room(runtime, || Content::builder(&node).store("store").disk(&disk).open()).await?;
         files.use_dht(&dht);
-        let builder = || Registry::builder(&node, &files, team.identity(ALICE).peer_id()).mirror(place == MIRROR);
+        let builder = || {
+            Registry::builder(&node, &files, team.identity(ALICE).peer_id())
+                .access(Access::Public)
+                .mirror(place == MIRROR)
+        };
         let registry = with_room(runtime, || builder().follow()).await?;
         follower.insert(Follower { team, place, runtime, host, disk, files, registry }).work().await?;
     }
