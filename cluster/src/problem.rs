@@ -126,13 +126,6 @@ pub enum Problem {
     /// again.
     #[error("the snapshots have vanished from the store, so the state is saved there anew; {}", self.advice())]
     SnapshotsVanished,
-    /// The instance has started its cluster from a snapshot that was saved with another key, because it found none of
-    /// its own. It ends when that snapshot is gone.
-    #[error("the state comes from the snapshot {name:?}, which was saved with another key; {}", self.advice())]
-    SnapshotOfOtherKey {
-        /// Its name in the store.
-        name: String,
-    },
 }
 
 septa_core::error_hints!(Problem {
@@ -161,10 +154,6 @@ septa_core::error_hints!(Problem {
     Self::NotHandedOff => "check the network, and whether the others run",
     Self::CacheLost => "snapshots keep only the state",
     Self::SnapshotsVanished => "check that its volume is mounted, and that nothing else deletes them",
-    Self::SnapshotOfOtherKey { .. } => {
-        "stop this cluster and give it its own store, or if you have changed the key, flush the state and delete that \
-         snapshot"
-    },
     Self::Refused { reason, .. } => explain(reason.hint()?),
     Self::SnapshotStore { cause } => hint_in(cause)?,
     Self::UnusableSnapshot { defect, .. } => hint_in(defect)?,

@@ -39,7 +39,7 @@ async fn print_price(cluster: &Cluster, product: &str) -> septa::Result<()> {
     let prices = cluster.cache("prices", CacheOptions::ttl(Duration::from_secs(3600)))?;
     let price = prices.get_or_load(product, || query_database(product)).await?;
 
-    let currency: String = cluster.state().get("currency").ok_or("the currency is not set")?;
+    let currency: String = cluster.state().get("currency")?.ok_or("the currency is not set")?;
     println!("  a {product} costs {price} {currency}");
     Ok(())
 }

@@ -6,6 +6,7 @@ mod responses;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{env, fmt, io};
 
 use object_store::{
@@ -29,6 +30,8 @@ pub struct SnapshotBucket {
     client: AmazonS3,
     prefix: Path,
     url: String,
+    /// Whether a listing has shown that the store exists. A mistyped prefix must not look like an empty store.
+    exists: AtomicBool,
 }
 
 impl SnapshotBucket {
@@ -53,7 +56,8 @@ impl SnapshotBucket {
             return Err("write s3://BUCKET/PREFIX, and put the server in AWS_ENDPOINT_URL".into());
         }
         let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
-        Ok(Self { client: client::build(bucket, variables)?, prefix, url: url.to_owned() })
+        let exists = prefix.as_ref().is_empty().into();
+        Ok(Self { client: client::build(bucket, variables)?, prefix, url: url.to_owned(), exists })
     }
 
     fn path(&self, name: &str) -> object_store::Result<Path> {
@@ -66,6 +70,9 @@ impl SnapshotBucket {
         let mut names = Vec::new();
         loop {
             let page = self.client.list_paginated(prefix.as_deref(), options.clone()).await?;
+            if !page.result.objects.is_empty() || !page.result.common_prefixes.is_empty() {
+                self.exists.store(true, Relaxed);
+            }
             let objects = page.result.objects.iter().map(|object| (&object.location, ""));
             let folders = page.result.common_prefixes.iter().map(|folder| (folder, "/"));
             // A console makes a folder by storing an object with the name of the prefix.
@@ -93,7 +100,14 @@ impl SnapshotBucket {
 
 impl SnapshotStore for SnapshotBucket {
     fn list(&self) -> StoreFuture<'_, Vec<String>> {
-        self.explain(Action::List, self.names())
+        Box::pin(async {
+            let names = self.explain(Action::List, self.names()).await?;
+            if !self.exists.load(Relaxed) {
+                let advice = "check the prefix, or for a new store put an empty object named .keep there";
+                return Err(format!("{} has no object; {advice}", self.url));
+            }
+            Ok(names)
+        })
     }
 
     fn get<'s>(&'s self, name: &'s str) -> StoreFuture<'s, Option<Bytes>> {

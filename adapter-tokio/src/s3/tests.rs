@@ -100,8 +100,17 @@ fn a_variable_that_would_break_a_request_is_refused() {
 }
 
 #[tokio::test]
+async fn a_prefix_without_objects_is_no_store_until_it_has_had_one() {
+    let (url, _heads) = serve(vec![listing(&[], ""), listing(&["shop/.keep"], ""), listing(&[], "")]);
+    let bucket = bucket(&[("AWS_ENDPOINT_URL", &url)]).unwrap();
+    assert!(bucket.list().await.unwrap_err().contains("has no object; check the prefix"));
+    assert_eq!(bucket.list().await.unwrap(), [".keep"]);
+    assert!(bucket.list().await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn an_empty_variable_counts_as_unset() {
-    let (url, heads) = serve(vec![listing(&[], "")]);
+    let (url, heads) = serve(vec![listing(&["shop/.keep"], "")]);
     let empty = ["AWS_SESSION_TOKEN", "AWS_ENDPOINT_URL_S3", "AWS_REGION", "AWS_CA_BUNDLE", "AWS_ALLOW_HTTP"];
     let variables = Vec::from_iter(empty.map(|name| (name, "")).into_iter().chain([("AWS_ENDPOINT_URL", &*url)]));
     bucket(&variables).unwrap().list().await.unwrap();
@@ -159,7 +168,7 @@ async fn a_put_outlasts_the_second_for_which_its_name_is_throttled() {
 #[tokio::test]
 async fn a_page_of_a_listing_has_a_limit() {
     for len in [MAX_TEXT_LEN, MAX_TEXT_LEN + 1] {
-        let (status, page) = listing(&[], "");
+        let (status, page) = listing(&["shop/.keep"], "");
         let padding = " ".repeat(len - page.len());
         assert_eq!(served(vec![(status, page + &padding)]).list().await.is_ok(), len == MAX_TEXT_LEN);
     }

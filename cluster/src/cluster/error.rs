@@ -62,6 +62,9 @@ pub enum Error {
     /// The value has no stored form, for this reason. Nothing was written.
     #[error("the value cannot be encoded: {0}")]
     Encode(String),
+    /// The state has a value of another [type or version](super::Tag) at this key.
+    #[error("the value of {0:?} has another type or version; {advice}", advice = self.advice())]
+    OtherType(String),
     /// This option of a cache is zero.
     #[error("the `{0}` of a cache must not be zero")]
     ZeroOption(&'static str),
@@ -80,6 +83,7 @@ septa_core::error_hints!(Error {
     Self::Cache(error) => error.hint()?,
     Self::State(error) => error.hint()?,
     Self::Topic(error) => error.hint()?,
+    Self::OtherType(_) => "read it as the type that was written, or put the version into the key",
 });
 
 /// Why a [lookup](super::Lookup), as by `Cache::get_or_load`, has no value.
@@ -107,7 +111,7 @@ septa_core::error_codes!(Error {
     Self::Cache(error) => error.classify(),
     Self::State(error) => error.classify(),
     Self::Meta(_) => ("too_long", false),
-    Self::Encode(_) | Self::ZeroOption(_) => ("invalid_argument", false),
+    Self::Encode(_) | Self::OtherType(_) | Self::ZeroOption(_) => ("invalid_argument", false),
     Self::Closed | Self::Topic(TopicError::Left) => ("closed", false),
     Self::Topic(_) => ("too_long", false),
     Self::NotSaved(_) => ("not_saved", true),

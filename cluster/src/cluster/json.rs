@@ -7,6 +7,7 @@ use alloc::{
 };
 
 use bytes::Bytes;
+use septa_core::Format;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::value::{Decode, Encode, Tag};
@@ -36,13 +37,13 @@ impl<T: Value> Encode for T {
     }
 
     fn encode(&self) -> Result<Cow<'_, [u8]>, String> {
-        serde_json::to_vec(self).map(Cow::Owned).map_err(|error| error.to_string())
+        Format::Json.encode(self).map(Cow::Owned).map_err(|error| error.to_string())
     }
 }
 
 impl<T: Value> Decode for T {
     fn decode(bytes: Bytes) -> Option<Self> {
-        serde_json::from_slice(&bytes).ok()
+        Format::Json.decode(&bytes).ok()
     }
 }
 

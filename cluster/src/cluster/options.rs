@@ -176,10 +176,10 @@ impl ClusterOptions {
         self
     }
 
-    /// Sets whether the instance starts only from a [store](Self::snapshots) that has state, saved with its key.
+    /// Sets whether the instance starts only from a [store](Self::snapshots) that has state.
     ///
-    /// Set it once the cluster has saved a write. A mistyped location, a volume that is not mounted or a wrong key then
-    /// keeps the instance from becoming ready, where it would otherwise give a warning.
+    /// Set it once the cluster has saved a write. An empty store, such as the mount point of a volume that is not
+    /// mounted, then keeps the instance from becoming ready, where it would otherwise give a warning.
     ///
     /// Default: false.
     pub fn require_snapshot(mut self, is_required: bool) -> Self {

@@ -75,7 +75,8 @@ fn hosts_join_share_typed_values_and_leave() {
     world.at(0).set_state(now, "limit", &7_u64).unwrap();
     let put = world.at(0).put(now, &prices, "sku", &12_u64).unwrap();
     assert_eq!(world.outcome(0, put), Outcome::Done);
-    assert_eq!((world.at(1).get_state("limit"), world.at(1).get_state::<String>("limit")), (Some(7_u64), None));
+    assert_eq!(world.at(1).get_state("limit"), Ok(Some(7_u64)));
+    assert_eq!(world.at(1).get_state::<String>("limit"), Err(crate::Error::OtherType("limit".into())));
 
     let now = world.net.now;
     let get = world.at(1).get::<u64>(now, &prices, "sku").unwrap();
@@ -95,7 +96,7 @@ fn a_host_that_takes_no_events_stays_a_member_and_gets_every_write() {
         world.net.wait(SECOND / 100);
     }
     world.net.wait(30 * SECOND);
-    assert_eq!(world.at(1).get_state("counter"), Some(1099_u64));
+    assert_eq!(world.at(1).get_state("counter"), Ok(Some(1099_u64)));
     assert_eq!([0, 1].map(|host| world.at(host).instance().members().len()), [2, 2]);
     assert_eq!(world.outputs(1).len(), 1024);
 }

@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::error::Error;
 
-/// Identifies the type and version of a stored value. A reader that expects another tag finds no value.
+/// Identifies the type and version of a stored value. A reader that expects another tag gets an error from the state,
+/// and a miss from a cache.
 ///
 /// It depends only on the arguments of [`Tag::new`], so it survives renamed types and new compilers.
 ///
@@ -41,6 +42,14 @@ impl Tag {
         V::decode(stored.slice_ref(stored.strip_prefix(&V::tag().0.to_be_bytes())?))
     }
 
+    /// Works like [`detach`](Self::detach), for the value that the state has at `key`, if any.
+    ///
+    /// # Errors
+    /// [`Error::OtherType`].
+    pub fn read_state<V: Decode>(key: &str, stored: Option<&Bytes>) -> Result<Option<V>, Error> {
+        stored.map(|stored| Self::detach(stored).ok_or_else(|| Error::OtherType(key.into()))).transpose()
+    }
+
     /// FNV-1a, which can run at compile time. Names come from the program, so no attacker searches for collisions.
     pub(super) const fn followed_by(mut self, mut bytes: &[u8]) -> Self {
         while let [byte, rest @ ..] = bytes {
@@ -67,7 +76,7 @@ pub trait Encode {
 /// A value that can be read back.
 #[diagnostic::on_unimplemented(note = "read a `String`, `Vec<u8>` or `Bytes`, or implement `cluster::Value`")]
 pub trait Decode: Encode + Sized {
-    /// Reads the stored form. `None` if it is no value of this type, which the reader sees as a miss.
+    /// Reads the stored form. `None` if it is no value of this type.
     fn decode(bytes: Bytes) -> Option<Self>;
 }
 

@@ -13,9 +13,12 @@ use crate::{
 };
 
 impl Cluster {
-    /// Reads a key of the state. `None` if it has no value, or one of another [type or version](Tag).
-    pub fn get_state<V: Decode>(&self, key: &str) -> Option<V> {
-        Tag::detach(self.instance().state().get(key)?)
+    /// Reads a key of the state. `None` if it has no value.
+    ///
+    /// # Errors
+    /// The value has another [type or version](Tag).
+    pub fn get_state<V: Decode>(&self, key: &str) -> Result<Option<V>, Error> {
+        Tag::read_state(key, self.instance().state().get(key))
     }
 
     /// Writes a key of the state here at once, and on the other members soon. The tag adds 8 bytes to the value.

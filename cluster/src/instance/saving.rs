@@ -5,9 +5,8 @@ use septa_core::{Instant, group::Group};
 
 use super::Instance;
 use crate::{
-    snapshots::{Fingerprints, Flush, Local, NotSaved, Saver, Search, StoreCall, StoreReply, format::seal},
+    snapshots::{Fingerprints, Flush, Local, NotSaved, Saver, StoreCall, StoreReply, format::seal},
     state::Versions,
-    view::Status,
 };
 
 impl Instance {
@@ -45,12 +44,9 @@ impl Instance {
     /// Takes the result of a call to the store.
     pub fn handle_store(&mut self, now: Instant, reply: StoreReply) {
         self.wake(now);
-        let search = Search {
-            has_cluster: self.members.has_active_neighbour(),
-            has_ended: self.local().status == Status::Joining && self.has_caught_up_with_members(now),
-        };
+        let has_cluster = self.members.has_active_neighbour();
         if let Some(saver) = &mut self.saver {
-            let local = Local { state: &mut self.state, clock: &mut self.clock, keys: &self.keys, search };
+            let local = Local { state: &mut self.state, clock: &mut self.clock, keys: &self.keys, has_cluster };
             saver.handle_reply(now, reply, local);
         }
         self.review_problems(now);
@@ -60,6 +56,11 @@ impl Instance {
     /// Begins to save the state as it is now. [`flushed`](Self::flushed) has the result.
     pub fn flush(&mut self, now: Instant) -> Flush {
         self.saver.as_mut().map_or(Flush(0), |saver| saver.flush(now))
+    }
+
+    /// Whether the instance has a store for its snapshots.
+    pub fn has_store(&self) -> bool {
+        self.saver.is_some()
     }
 
     /// Returns the result of a [`flush`](Self::flush), once there is one. Ask after each reply of the store and each event.

@@ -20,5 +20,4 @@ mod store;
 pub(crate) use keys::Fingerprints;
 pub use saver::{Flush, NotSaved};
 pub(crate) use saver::{Local, Saver};
-pub(crate) use start::Search;
 pub use store::{MAX_SNAPSHOT_LEN, SnapshotStore, StoreCall, StoreFuture, StoreReply};

@@ -21,8 +21,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 /// Keeps [snapshots](super::ClusterOptions::snapshots) as files that only their owner can read.
 ///
-/// The directory is created at the start, but not its parent, and never again: a volume that is not mounted must not
-/// look like an empty store. On Unix, neither does its bare mount point.
+/// The directory must exist, because a mistyped path or a volume that is not mounted must not look like an empty store.
+/// On Unix, a running instance also notices when only the bare mount point is left.
 #[derive(Debug)]
 pub struct SnapshotDir {
     disk: Disk,
@@ -58,7 +58,9 @@ impl SnapshotDir {
         work: impl Future<Output = io::Result<T>> + Send + 's,
     ) -> StoreFuture<'s, T> {
         let advice = |kind| match kind {
-            ErrorKind::NotFound => "mount its volume, or create the directory",
+            ErrorKind::NotFound => {
+                "check the path and that its volume is mounted, or for a new store create the directory"
+            }
             ErrorKind::StaleNetworkFileHandle => "mount its volume again, or export a backup of the state into it",
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there for one more snapshot",
             _ => "check the directory, its permissions and the free space",
@@ -74,9 +76,6 @@ impl SnapshotStore for SnapshotDir {
         self.explain("", async {
             let before = *self.seen();
             let listing = self.disk.run(&self.path, false, move |files, path| match files {
-                Some(files) if before == Seen::NothingYet => {
-                    Ok((files.create_dir_all(path).and(files.list(path))?, None))
-                }
                 Some(files) => Ok((files.list(path)?, None)),
                 None => list(path, before),
             });
@@ -130,18 +129,7 @@ impl SnapshotStore for SnapshotDir {
     }
 }
 
-fn create_dir(path: &Path) -> io::Result<()> {
-    match fs::create_dir(path) {
-        Ok(()) if cfg!(unix) => File::open(path.join(".."))?.sync_all(),
-        Err(error) if !path.exists() => Err(error),
-        _ => Ok(()),
-    }
-}
-
 fn list(path: &Path, before: Seen) -> io::Result<(Vec<OsString>, Identity)> {
-    if before == Seen::NothingYet {
-        create_dir(path)?;
-    }
     let name = |entry: fs::DirEntry| {
         let mut name = entry.file_name();
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

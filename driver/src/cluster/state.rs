@@ -15,10 +15,13 @@ use super::shared::Shared;
 pub struct State(pub(super) Arc<Shared>);
 
 impl State {
-    /// Reads a key. `None` if it has no value, or one of another [type or version](super::Tag).
-    pub fn get<V: Decode>(&self, key: &str) -> Option<V> {
+    /// Reads a key. `None` if it has no value.
+    ///
+    /// # Errors
+    /// The value has another [type or version](super::Tag).
+    pub fn get<V: Decode>(&self, key: &str) -> Result<Option<V>, Error> {
         // Values are encoded and decoded outside the lock, because that runs code of the application.
-        Tag::detach(&self.0.read(|instance| instance.state().get(key).cloned())?)
+        Tag::read_state(key, self.0.read(|instance| instance.state().get(key).cloned()).as_ref())
     }
 
     /// Writes a key. The tag adds 8 bytes to the value.

@@ -127,7 +127,7 @@ fn the_snapshots_of_a_cluster() {
         let options = ClusterOptions::new("shop", Key::from_bytes([1; 32]));
         let cluster = Cluster::join(&node, options.snapshots(SnapshotDir::new(&node, "snapshots"))).await?;
         let state = cluster.state();
-        let stored = state.get::<u32>("count").unwrap_or(0);
+        let stored = state.get::<u32>("count")?.unwrap_or(0);
         assert!(stored >= cx.shared(|flushed: &mut u32| *flushed), "a flushed write is lost");
 
         for count in stored + 1..stored + 4 {

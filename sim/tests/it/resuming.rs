@@ -87,7 +87,7 @@ fn a_cluster_keeps_its_members_and_delivers_a_write() {
 
         first.state().set("price", "7").unwrap();
         pair.within(FAILOVER, async {
-            while second.state().get::<String>("price").is_none() {
+            while second.state().get::<String>("price") == Ok(None) {
                 pair.simulation.sleep(SECOND / 4).await;
                 assert_eq!([first.members().len(), second.members().len()], [2, 2]);
             }

@@ -19,7 +19,6 @@ const MAX_LISTINGS: usize = 16;
 impl Saver {
     pub(super) fn merge(&mut self, now: Instant, round: &Round, name: String, content: Content, local: &mut Local<'_>) {
         let shared = local.keys.compare(&content.entries);
-        self.start.has_own_key |= matches!(shared, Shared::All | Shared::One);
         let standing = match shared {
             Shared::None => Standing::Foreign,
             // In every round, each save of an older member would be repeated.
@@ -28,14 +27,7 @@ impl Saver {
         };
 
         if standing == Standing::Foreign && !local.state.includes(&content.versions) {
-            match self.start.takes_other_keys {
-                None => {
-                    self.start.undecided.insert(name);
-                    return;
-                }
-                Some(false) => return self.inventory.add_unusable(name, OTHER_KEY),
-                Some(true) => self.start.adopted = Some(name.clone()),
-            }
+            return self.inventory.add_unusable(name, OTHER_KEY);
         }
         if shared == Shared::Unknown
             && self.is_loaded
@@ -55,21 +47,14 @@ impl Saver {
     }
 
     /// Goes on with a round of a new instance that has read all of a listing.
-    pub(super) fn finish_loading(&mut self, now: Instant, mut round: Round, local: &Local<'_>) {
-        let has_cluster = local.search.has_cluster;
+    pub(super) fn finish_loading(&mut self, now: Instant, round: Round, local: &Local<'_>) {
+        let has_cluster = local.has_cluster;
         if self.inventory.first_unusable().is_some() {
             return self.fail(now, None);
         }
         // One listing can miss both a snapshot and its replacement. Busy members can keep any two from being equal.
         if !round.is_stable && !has_cluster {
             return self.list_again(now, round);
-        }
-        if !self.start.undecided.is_empty() {
-            round.unread = self.start.decide(local.search);
-            return match round.unread.pop() {
-                Some(name) => self.begin_call(now, round, Operation::Get(name)),
-                None => self.postpone(now),
-            };
         }
         if let Some(name) = self.inventory.orphan(local.state.digest()).filter(|_| !has_cluster) {
             let cause = format!(
@@ -86,7 +71,7 @@ impl Saver {
         let snapshots = self.inventory.merged_count();
         // An empty store counts as loaded only once it has shown that it keeps a snapshot.
         if snapshots > 0 {
-            self.mark_loaded();
+            self.is_loaded = true;
         }
         if self.start.has_state {
             log!(INFO, "snapshots loaded", snapshots = snapshots, keys = local.state.stats().keys);
@@ -94,17 +79,11 @@ impl Saver {
         self.save(now, round, local);
     }
 
-    pub(super) fn mark_loaded(&mut self) {
-        self.is_loaded = true;
-        self.start.takes_other_keys = Some(false);
-    }
-
     pub(super) fn list_again(&mut self, now: Instant, round: Round) {
         if round.listings < MAX_LISTINGS {
             return self.begin_call(now, round, Operation::List);
         }
-        let is_unread =
-            |name: &&String| self.inventory.standing(name).is_none() && !self.start.undecided.contains(*name);
+        let is_unread = |name: &&String| self.inventory.standing(name).is_none();
         let cause = match round.listing.iter().flatten().find(is_unread) {
             Some(name) => format!("{name:?} is listed but not found; remove it if it is a dead link"),
             None => "other instances keep replacing them".into(),

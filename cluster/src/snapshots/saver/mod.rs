@@ -17,7 +17,7 @@ use super::{
     inventory::Inventory,
     keys::Fingerprints,
     name::Name,
-    start::{Search, Start},
+    start::Start,
     store::{Operation, StoreCall},
 };
 use crate::{clock::Clock, problem::Problem, state::State};
@@ -58,7 +58,8 @@ pub(crate) struct Local<'i> {
     pub(crate) state: &'i mut State,
     pub(crate) clock: &'i mut Clock,
     pub(crate) keys: &'i Fingerprints,
-    pub(crate) search: Search,
+    /// Whether a ready member hears the instance, and so gives it the state.
+    pub(crate) has_cluster: bool,
 }
 
 #[derive(Debug)]
@@ -219,8 +220,7 @@ impl Saver {
         let unusable = self.inventory.first_unusable();
         let unusable = unusable.map(|(name, defect)| Problem::UnusableSnapshot { name: name.clone(), defect });
         let loss = self.vanished_at.map(|_| Problem::SnapshotsVanished);
-        let adopted = self.start.adopted.clone().map(|name| Problem::SnapshotOfOtherKey { name });
-        [failure, unusable, loss, adopted].into_iter().flatten()
+        [failure, unusable, loss].into_iter().flatten()
     }
 
     pub(crate) fn poll_call(&mut self) -> Option<StoreCall> {
@@ -278,17 +278,12 @@ impl Saver {
         self.call = Some(StoreCall { id: self.last_call, cluster: self.cluster, operation });
     }
 
+    /// Ends the round without a save, and begins the next one soon.
     fn fail(&mut self, now: Instant, error: Option<String>) {
         self.failures = self.failures.saturating_add(1);
-        self.postpone(now);
-        self.error = error;
-    }
-
-    /// Ends the round without a save, and begins the next one soon.
-    fn postpone(&mut self, now: Instant) {
         self.round = None;
         self.call = None;
-        self.error = None;
+        self.error = error;
         self.failed = self.begun;
         self.next_round = self.next_round.min(now.saturating_add(RETRY_DELAY));
     }

@@ -77,9 +77,8 @@ impl Saver {
         }
 
         let names = BTreeSet::from_iter(names);
-        self.start.handle_listing(&names, skipped);
+        self.start.handle_listing(skipped);
         round.unread = self.inventory.handle_listing(&names);
-        round.unread.retain(|name| !self.start.undecided.contains(name));
         round.is_stable = round.listing.as_ref() == Some(&names);
         round.listing = Some(names);
         round.listings = round.listings.saturating_add(1);
@@ -138,7 +137,7 @@ impl Saver {
             return self.fail(now, None);
         }
         self.saved = self.begun;
-        self.mark_loaded();
+        self.is_loaded = true;
         round.put = Put::Done;
         self.delete_next(now, round);
     }

@@ -1,7 +1,5 @@
 //! Clusters with one name and different keys at one store, and changes of the key.
 
-use std::assert_matches;
-
 use septa_cluster::{Problem, testing::MemoryStore};
 use septa_core::group::{Group, Key};
 
@@ -21,7 +19,7 @@ fn start_staging(net: &mut Network, store: &MemoryStore) -> usize {
     });
     let others = net.running();
     net.partition(&[staging], &others);
-    net.wait("staging is ready", 15 * SECOND, |net| net[staging].is_ready());
+    net.run(15 * SECOND);
     staging
 }
 
@@ -41,10 +39,17 @@ fn production_neither_takes_nor_loses_a_snapshot_to_staging() {
         net.run(SECOND);
         let of_production = store.objects().clone();
         let staging = start_staging(net, &store);
+        assert!(!net[staging].is_ready() && refuses_other_key(net, staging), "{net}");
+        assert_eq!(value(net, staging, "flag"), None);
+        assert_eq!(*store.objects(), of_production);
+        net.kill(staging);
+
+        // Somebody copies a snapshot of staging into the store.
+        let of_staging = MemoryStore::default();
+        let staging = start_staging(net, &of_staging);
         net.set_state(staging, "flag", "sandbox");
         assert!(flush(net, staging));
-        net.run(SECOND);
-        assert!(of_production.iter().all(|(name, content)| store.objects().get(name) == Some(content)));
+        store.objects().extend(of_staging.objects().clone());
         assert!(flush(net, 0) && refuses_other_key(net, 0), "{net}");
         assert_eq!(value(net, 0, "flag"), Some(&b"on"[..]));
 
@@ -76,22 +81,19 @@ fn a_member_with_the_store_of_another_cluster_does_not_bring_its_state_in() {
 }
 
 #[test]
-fn the_state_outlasts_a_new_key_at_a_full_stop() {
+fn after_a_full_stop_the_state_loads_only_with_its_key() {
     scenario(|net| {
-        let store = form(net, 2);
-        for key in [2, 3] {
-            stop_all(net);
-            let of_old_key = store.objects().clone();
-            net.spec.group = group("shop", key);
-            net.form(2);
-            net.assert_state("flag", Some("on"));
-            let problems = |net: &Network| Vec::from_iter(net.running().into_iter().flat_map(|it| net[it].problems()));
-            assert_matches!(problems(net)[..], [Problem::SnapshotOfOtherKey { .. }, ..], "{net}");
+        form(net, 2);
+        stop_all(net);
+        let stranger = net.start_with(|spec| spec.group = group("shop", 2));
+        net.run(60 * SECOND);
+        assert!(!net[stranger].is_ready() && refuses_other_key(net, stranger), "{net}");
+        net.assert_state("flag", None);
+        net.kill(stranger);
 
-            assert!(flush(net, net.running()[0]));
-            store.objects().retain(|name, _| !of_old_key.contains_key(name));
-            net.wait("the problem ends", 80 * SECOND, |net| problems(net).is_empty());
-        }
+        net.spec.group = both_keys(2, 1);
+        net.form(2);
+        net.assert_state("flag", Some("on"));
     });
 }
 
@@ -131,9 +133,7 @@ fn the_snapshot_of_an_older_version_gets_the_mark_of_the_next_member_that_starts
         let marked = store.objects().clone();
         // One without a mark would be merged and deleted.
         let staging = start_staging(net, &store);
-        net.set_state(staging, "flag", "sandbox");
-        assert!(flush(net, staging));
-        net.run(SECOND);
+        assert!(!net[staging].is_ready() && refuses_other_key(net, staging), "{net}");
         assert!(marked.len() == 1 && marked.keys().all(|name| store.objects().contains_key(name)));
     });
 }

@@ -44,8 +44,8 @@ pub fn members_read_each_others_typed_values(ends: &Ends) {
         for (writer, reader, key, cents) in [(&near, &far, "near", 1), (&far, &near, "far", 2)] {
             writer.set_state(key, &Price::<1> { cents }).unwrap();
             pair.eventually(|| reader.inspect(|instance| instance.state().get(key).is_some())).await;
-            assert_eq!(reader.get_state(key), Some(Price::<1> { cents }));
-            assert_eq!((reader.get_state::<Price<2>>(key), reader.get_state::<String>(key)), (None, None));
+            assert_eq!(reader.get_state(key), Ok(Some(Price::<1> { cents })));
+            assert!(reader.get_state::<Price<2>>(key).is_err() && reader.get_state::<String>(key).is_err());
 
             writer.put(key, &Price::<1> { cents }).await;
             assert_eq!(reader.get(key).await, Ok(Some(Price::<1> { cents })));
@@ -85,7 +85,7 @@ pub fn replacing_every_instance_loses_nothing(ends: &Ends) {
             for number in 0..30_u32 {
                 assert_eq!(cluster.get(&number.to_string()).await, Ok(Some(number)));
             }
-            assert_eq!(cluster.get_state::<String>("feature/checkout").unwrap(), "on");
+            assert_eq!(cluster.get_state::<String>("feature/checkout"), Ok(Some("on".into())));
             let stats = cluster.inspect(|instance| instance.stats());
             assert_eq!((stats.cache.hits, stats.members.lost), (30, 0));
         }

@@ -127,7 +127,7 @@ fn a_node_can_join_again_after_it_has_left() {
     site.wait(3);
     assert_eq!(second.leave().now_or_never(), Some(Ok(())));
     assert_matches!(unread(&mut first.events()).last(), Some(Event::Member(MemberEvent::Left(_))));
-    assert_eq!(site.join(1, options(1)).unwrap().state().get("last"), Some(true));
+    assert_eq!(site.join(1, options(1)).unwrap().state().get("last"), Ok(Some(true)));
 }
 
 #[test]

@@ -15,6 +15,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 impl Site {
     fn join_with_store(&self, node: usize) -> Cluster {
+        self.run(Disk::new(self.nodes[node].runtime().clone()).create_dir_all("state")).unwrap();
         self.join(node, options(1).snapshots(SnapshotDir::new(&self.nodes[node], "state"))).unwrap()
     }
 

@@ -14,6 +14,7 @@ fn a_directory_keeps_the_state_and_its_failures_are_reported() {
     let site = Site::new([1]);
     let disk = Disk::new(site.nodes[0].runtime().clone());
     let join = || site.join(0, options(1).snapshots(SnapshotDir::new(&site.nodes[0], "state")));
+    site.run(disk.create_dir_all("state")).unwrap();
     let state = join().unwrap().state();
     state.set("flushed", "1").unwrap();
     site.run(state.flush()).unwrap();

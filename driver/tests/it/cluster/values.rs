@@ -26,8 +26,10 @@ fn another_type_or_version_is_a_miss() {
     let (site, cluster, cache) = Site::alone(CacheOptions::default());
     let state = cluster.state();
     state.set("sku", &Price::<u32, 1>(5)).unwrap();
-    assert_eq!(state.get("sku"), Some(Price::<u32, 1>(5)));
-    assert_eq!((state.get::<Price<u32, 2>>("sku"), state.get::<String>("sku")), (None, None));
+    assert_eq!(state.get("sku"), Ok(Some(Price::<u32, 1>(5))));
+    assert!(state.get::<Price<u32, 2>>("sku").is_err() && state.get::<String>("sku").is_err());
+    assert!(state.set("limit", &Some(f64::INFINITY)).is_err() && state.set("limit", &Some(None::<u32>)).is_err());
+    assert_eq!(state.get::<Option<f64>>("limit"), Ok(None));
     site.run(async {
         cache.put("sku", &Price::<u32, 1>(5)).await.unwrap();
         assert_eq!(cache.get("sku").await, Ok(Some(Price::<u32, 1>(5))));
@@ -57,8 +59,8 @@ fn text_bytes_and_numbers_need_no_declaration() {
     state.set("a/empty", "").unwrap();
     state.set("a/bytes", b"\xff").unwrap();
     state.set("number", &5).unwrap();
-    assert_eq!((state.get("a/empty"), state.get("number")), (Some(Bytes::new()), Some(5_u64)));
-    assert_eq!((state.get("a/bytes"), state.get::<String>("a/bytes")), (Some(vec![255_u8]), None));
+    assert_eq!((state.get("a/empty"), state.get("number")), (Ok(Some(Bytes::new())), Ok(Some(5_u64))));
+    assert_eq!((state.get("a/bytes"), state.get::<String>("a/bytes").is_err()), (Ok(Some(vec![255_u8])), true));
     assert_eq!(state.keys("a/"), ["a/bytes", "a/empty"]);
     state.remove("a/bytes").unwrap();
     assert_eq!(state.keys(""), ["a/empty", "number"]);

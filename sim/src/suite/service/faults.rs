@@ -82,7 +82,7 @@ fn overwrite(fleet: &Fleet<'_>, writer: &Pod, key: &str) -> Result<(), Failed> {
     all_read(None)?;
     writer.cluster.state().set(CONTENDED, &value).map_err(failed)?;
     fleet.eventually("the last write of the state wins", |pod, _| {
-        let read = pod.cluster.state().get::<String>(CONTENDED);
+        let read = pod.cluster.state().get::<String>(CONTENDED).ok().flatten();
         require(pod.service != writer.service || read.as_ref() == Some(&value), || format!("it has {read:?}"))
     })
 }

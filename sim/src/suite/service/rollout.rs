@@ -47,7 +47,7 @@ pub(super) fn play(fleet: &Fleet<'_>) -> Result<(), Failed> {
     fleet.settle_after_faults()?;
 
     fleet.eventually("a rolling update keeps the state", |pod, _| {
-        let missing = keys.iter().find(|key| pod.cluster.state().get::<String>(key).is_none());
+        let missing = keys.iter().find(|key| !matches!(pod.cluster.state().get::<String>(key), Ok(Some(_))));
         missing.map_or(Ok(()), |key| Err(format!("{key} is missing")))
     })?;
     let pods = fleet.pods();

@@ -133,7 +133,8 @@ impl Workload {
     /// Stops the clients, and waits until the instances of each service have the same state.
     pub(super) fn finish(&self, fleet: &Fleet<'_>) -> Result<(), Failed> {
         self.is_stopping.store(true, Ordering::Relaxed);
-        let content = |pod: &Pod| (pod.cluster.state().keys(""), pod.cluster.state().get::<String>(CONTENDED));
+        let content =
+            |pod: &Pod| (pod.cluster.state().keys(""), pod.cluster.state().get::<String>(CONTENDED).ok().flatten());
         fleet.eventually("requests end and the state converges", |pod, service| {
             self.audit(pod, lock(&self.stopped).get_mut(&(pod.place, pod.life)).ok_or("a request hangs")?);
             let (own, first) = (content(pod), content(service[0]));

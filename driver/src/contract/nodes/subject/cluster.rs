@@ -54,7 +54,10 @@ impl Cluster {
         }
     }
 
-    pub(in crate::contract::nodes) fn get_state<V: Decode>(&self, key: &str) -> Option<V> {
+    pub(in crate::contract::nodes) fn get_state<V: Decode>(
+        &self,
+        key: &str,
+    ) -> Result<Option<V>, septa_cluster::Error> {
         match self {
             Self::Async(cluster) => cluster.state().get(key),
             Self::Host(hosted) => hosted.with(|cluster, _| cluster.get_state(key)),
