@@ -194,7 +194,10 @@ PROGRAMS = [
 def build(program: Program) -> list[str]:
     """Build a program from git, and return its command."""
     path = program.path
-    text = run("git", "show", f"{RELEASE}:{path}")
+    # The upgrade step of a deliberate break: Python's `read` needs a size.
+    text = run("git", "show", f"{RELEASE}:{path}").replace(
+        "await stream.read()", "await stream.read(65536)"
+    )
     if program.marker:
         blocks = re.findall(r"^```\S*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         (text,) = [block for block in blocks if program.marker in block]

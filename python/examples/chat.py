@@ -8,10 +8,16 @@ import septa
 
 
 async def show(topic: septa.Topic) -> None:
-    async for message in topic:
-        text = message.data.decode(errors="replace")
-        # The peer chooses this text, so it must not control the terminal.
-        print(f"<{message.sender}>", text if text.isprintable() else ascii(text), flush=True)
+    while True:
+        try:
+            async for message in topic:
+                text = message.data.decode(errors="replace")
+                # The peer chooses this text, so it must not control the terminal.
+                print(f"<{message.sender}>", text if text.isprintable() else ascii(text), flush=True)
+        except septa.UndeliveredError as gap:
+            print(f"missed {gap.messages} lines", file=sys.stderr)
+        else:
+            return
 
 
 async def chat(relay: str, peer: str) -> None:

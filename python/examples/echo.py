@@ -57,7 +57,7 @@ async def dial(address: str, protocol: str, size: int, count: int) -> None:
                 # Both at once: a peer whose echo is not read stops reading, too.
                 await asyncio.gather(send(stream, start, end), expect(stream, start, end))
             stream.finish()
-            if await stream.read():
+            if await stream.read(1):
                 raise ValueError("the echo is too long")
         print(f"echoed {size * count} bytes in {time.perf_counter() - began:.6f} s")
 

@@ -308,7 +308,7 @@ async def test_the_lost_output_of_a_handler_is_reported_only_if_it_was_cancelled
     error: BaseException, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def fail(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         await stream.write(b"queued")
         raise error
 

@@ -20,7 +20,7 @@ async def test_a_close_lets_requests_and_streams_finish_with_the_whole_node() ->
         return await server.requests("echo").request(backend.addresses[0], request.data)
 
     async def download(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         await began.wait()
         await call
         await asyncio.sleep(0.1)
@@ -35,7 +35,7 @@ async def test_a_close_lets_requests_and_streams_finish_with_the_whole_node() ->
         await began.wait()
 
         await server.aclose()
-        assert (await call, await stream.read()) == (b"job", b"file")
+        assert (await call, await stream.read(65536)) == (b"job", b"file")
 
 
 async def test_a_request_that_is_cut_off_is_reported_and_may_have_been_handled() -> None:
@@ -75,7 +75,7 @@ async def test_a_request_to_a_kept_peer_names_a_wrong_key_at_once() -> None:
 
 async def test_a_handler_that_closes_its_node_does_not_wait_for_itself() -> None:
     async def leave(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         await server.aclose(3600)
 
     async with septa.Node(serve={"/quit/1": leave}) as server, septa.Node() as node:
@@ -162,7 +162,7 @@ async def test_two_handlers_that_close_their_node_do_not_wait_for_each_other() -
     may_close = asyncio.Event()
 
     async def leave(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         await may_close.wait()
         await server.aclose(3600)
 

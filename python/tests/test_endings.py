@@ -92,7 +92,7 @@ async def test_a_reset_that_the_program_knows_of_does_not_raise(listen: str, way
 @pytest.mark.parametrize("is_finished", [False, True])
 async def test_a_stream_whose_response_was_begun_ends_promptly(listen: str, is_finished: bool) -> None:
     async def feed(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         await stream.write(b"one two")
         await stream.cancelled()
 

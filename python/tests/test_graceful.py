@@ -137,7 +137,7 @@ async def test_a_handler_ends_with_its_subscriber(with_cancellation: bool) -> No
         staying.finish()
         for _ in range(300):
             async with await client.open(server.peer_id, PROTOCOL) as stream:
-                await stream.read()
+                await stream.read(65536)
         await settle(client, server.peer_id)
         assert len(running) == 1
 
@@ -149,7 +149,7 @@ async def test_a_broken_connection_reports_the_unconfirmed_output_of_a_cancelled
     seen: list[septa.events.PeerEvent] = []
 
     async def feed(stream: septa.Stream) -> None:
-        await stream.read()
+        await stream.read(65536)
         sockets = list(table)
         table.clear()
         await stream.write(b"7")
@@ -170,7 +170,7 @@ async def test_a_broken_connection_reports_the_unconfirmed_output_of_a_cancelled
             await stream.write(b"key")
             await until(dropped)
             with pytest.raises(septa.ConnectionLostError):
-                await stream.read()
+                await stream.read(65536)
     assert dropped() == [PROTOCOL]
 
 

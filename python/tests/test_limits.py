@@ -84,7 +84,7 @@ async def test_opens_wait_for_a_peer_with_a_lower_limit() -> None:
     async def visit() -> bytes:
         async with await node.open(server.addresses[0], PROTOCOL) as stream:
             await stream.write(b"x")
-            return await stream.read()
+            return await stream.read(65536)
 
     async with septa.Node(serve={PROTOCOL: echo}, max_streams=8) as server, septa.Node() as node:
         assert await asyncio.gather(*(visit() for _ in range(40))) == [b"x"] * 40
@@ -101,7 +101,7 @@ async def test_streams_that_are_dropped_make_room() -> None:
     async def visit() -> bytes:
         stream = await node.open(address, PROTOCOL)
         await stream.write(b"x")
-        return await stream.read()
+        return await stream.read(65536)
 
     with server_process(EXAMPLE, "listen") as (_, address):
         async with septa.Node() as node:
@@ -127,7 +127,7 @@ async def test_a_killed_peer_ends_every_wait() -> None:
         async with septa.Node() as node:
             streams = [await node.open(address, PROTOCOL) for _ in range(MAX_STREAMS)]
             waits = (
-                streams[0].read(),
+                streams[0].read(65536),
                 streams[1].write(bytes(64 * MIB)),
                 node.open(address, PROTOCOL),
                 node.open(address, PROTOCOL),
@@ -142,7 +142,7 @@ async def test_a_killed_peer_ends_every_wait() -> None:
 
 async def test_a_peer_killed_before_it_answers_ends_open_and_ping() -> None:
     async def visit() -> bytes:
-        return await (await node.open(address, PROTOCOL)).read()
+        return await (await node.open(address, PROTOCOL)).read(65536)
 
     with server_process(EXAMPLE, "listen") as (process, address):
         async with septa.Node() as node:
@@ -160,7 +160,7 @@ async def test_streams_beyond_max_handlers_wait(caplog: pytest.LogCaptureFixture
     async def visit() -> septa.Stream:
         stream = await node.open(server.addresses[0], PROTOCOL)
         await stream.write(b"x")
-        await stream.read()
+        await stream.read(65536)
         return stream
 
     async with septa.Node(serve={PROTOCOL: echo}, max_handlers=2) as server, septa.Node() as node:

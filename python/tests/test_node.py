@@ -14,7 +14,7 @@ CLOSE_IN_TASK_GROUP = """
 import asyncio, septa
 async def main():
     async def stop(stream):
-        await stream.read()
+        await stream.read(65536)
         async with asyncio.TaskGroup() as group:
             group.create_task(server.aclose())
     async with septa.Node(serve={"/stop/1": stop}) as server, septa.Node() as node:
@@ -68,7 +68,7 @@ async def test_ping_and_identify_by_name_and_back_by_id(listen: str) -> None:
         await until(lambda: server.peers == {node.peer_id})
         async with await server.open(node.peer_id, "/late/1") as stream:
             await stream.write(b"x")
-            assert await stream.read() == b"x"
+            assert await stream.read(65536) == b"x"
 
 
 async def test_a_failed_dial_names_its_cause_each_time() -> None:
@@ -157,7 +157,7 @@ async def test_a_handler_that_raises_is_reported_and_its_stream_reset() -> None:
 
     async with served(broken) as (node, address):
         with pytest.raises(septa.StreamResetError):
-            await (await node.open(address, PROTOCOL)).read()
+            await (await node.open(address, PROTOCOL)).read(65536)
     (report,) = reports
     assert str(report["exception"]) == "the database"
     assert PROTOCOL in report["message"]
@@ -183,12 +183,12 @@ def test_a_task_of_a_handler_can_close_its_node() -> None:
 
 async def test_a_cancelled_close_still_ends_everything() -> None:
     async with stream_pair() as (node, near, far):
-        reader = await waiting(near.read())
+        reader = await waiting(near.read(65536))
         await cancel(await waiting(node.aclose()))
         with pytest.raises(septa.ClosedError):
             await reader
         with pytest.raises(septa.StreamResetError):
-            await far.read()
+            await far.read(65536)
 
 
 async def test_a_node_works_only_while_it_runs() -> None:

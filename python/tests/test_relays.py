@@ -70,7 +70,7 @@ async def test_nodes_that_name_one_relay_call_each_other_by_id() -> None:
         assert await caller.requests("length").request(far.peer_id, b"septum") == b"6"
         async with await opener.open(far.peer_id, PROTOCOL) as stream:
             await stream.write(b"by ID")
-            assert await stream.read() == b"by ID"
+            assert await stream.read(65536) == b"by ID"
 
 
 async def test_a_hole_is_punched_from_the_port_of_the_listener() -> None:
@@ -82,7 +82,7 @@ async def test_a_hole_is_punched_from_the_port_of_the_listener() -> None:
     ):
         async with await near.open((await far.relay_addresses())[0], PROTOCOL) as stream:
             await stream.write(b"direct")
-            assert await stream.read() == b"direct"
+            assert await stream.read(65536) == b"direct"
         opened = [event for event in seen if isinstance(event, events.Opened) and event.peer == far.peer_id]
         assert [f"{event.address}/p2p/{far.peer_id}" for event in opened] == 2 * far.addresses
         with pytest.raises(OSError, match="in use"):

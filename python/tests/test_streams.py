@@ -33,7 +33,7 @@ async def test_reads_split_the_stream_as_asyncio_does() -> None:
         assert [await near.read(0), await near.read(1), await near.readexactly(2)] == [b"", b"1", b"23"]
         with pytest.raises(asyncio.IncompleteReadError) as end:
             await near.readexactly(1 << 40)
-        assert [end.value.partial, await near.readline(), await near.read()] == [b"45", b"", b""]
+        assert [end.value.partial, await near.readline(), await near.read(65536)] == [b"45", b"", b""]
 
 
 async def test_lines_and_read_all_stop_at_their_limit() -> None:
@@ -48,7 +48,7 @@ async def test_lines_and_read_all_stop_at_their_limit() -> None:
 
 async def test_cancelled_reads_keep_partial_data() -> None:
     async with stream_pair() as (node, near, far):
-        await cancel(await waiting(near.read()))
+        await cancel(await waiting(near.read(65536)))
         for read in near.readexactly(100), near.readline(), near.read_all():
             task = await waiting(read)
             await far.write(b"ab")
@@ -62,7 +62,7 @@ async def test_reads_cancelled_in_any_turn_lose_nothing() -> None:
     rng, sent, received, cancelled = random.Random(2), b"", b"", 0
     async with stream_pair() as (_, near, far):
         for _round in range(1000):
-            task = asyncio.create_task(near.read())
+            task = asyncio.create_task(near.read(65536))
             sent += (data := rng.randbytes(5))
             await far.write(data)
             for _turn in range(rng.randrange(4)):
@@ -82,9 +82,9 @@ async def test_a_reader_keeps_its_task_and_context_and_can_time_out() -> None:
         variable.set(7)
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.01):
-                await stream.read()
+                await stream.read(65536)
         await stream.write(b"x")
-        assert (await stream.read(), variable.get(), asyncio.current_task()) == (b"x", 7, task)
+        assert (await stream.read(65536), variable.get(), asyncio.current_task()) == (b"x", 7, task)
 
 
 async def test_a_write_cancelled_halfway_resets_the_stream() -> None:
@@ -106,7 +106,7 @@ async def test_writes_keep_their_order_and_one_cancelled_early_has_no_effect() -
 
 async def test_the_reset_code_reaches_reader_and_writer() -> None:
     async with stream_pair() as (_, near, far):
-        reader, writer = await waiting(near.read()), await waiting(near.write(bytes(4 * MIB)))
+        reader, writer = await waiting(near.read(65536)), await waiting(near.write(bytes(4 * MIB)))
         far.reset(4711)
         for task in reader, writer:
             with pytest.raises(septa.StreamResetError) as reset:
@@ -117,7 +117,7 @@ async def test_the_reset_code_reaches_reader_and_writer() -> None:
 
 async def test_closing_ends_the_waits_of_other_tasks() -> None:
     async with stream_pair() as (node, near, far):
-        reader, writer = await waiting(near.read()), await waiting(near.write(bytes(4 * MIB)))
+        reader, writer = await waiting(near.read(65536)), await waiting(near.write(bytes(4 * MIB)))
         near.close()
         for task in reader, writer:
             with pytest.raises(septa.ClosedError):
@@ -153,9 +153,9 @@ async def test_an_unknown_protocol_is_refused() -> None:
 
 async def test_wrong_calls_leave_the_stream_usable() -> None:
     async with stream_pair() as (_, near, far):
-        reader = await waiting(near.read())
+        reader = await waiting(near.read(65536))
         with pytest.raises(RuntimeError, match="already reading"):
-            await near.read()
+            await near.read(65536)
         with pytest.raises(ValueError, match="read_all"):
             await far.read(-1)
         with pytest.raises(TypeError, match="bytes-like"):

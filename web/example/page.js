@@ -38,7 +38,7 @@ element('join').onsubmit = async (event) => {
  */
 async function join(address, nick) {
   // As a bootstrap address, it is dialed again after a loss, also if the chat restarts with another id.
-  const node = await createNode({ bootstrap: address })
+  const node = await createNode({ bootstrap: address, anyPeer: true })
   try {
     await node.dial(address)
     await chat(node, nick, query.get('topic') ?? 'septa-chat')
@@ -81,15 +81,27 @@ async function chat(node, nick, topic) {
     await Promise.any(neighbours.map((peer) => node.ping(peer))).catch(() => notice(`"${text}" may not have arrived`))
   }
 
+  /** @param {import('septa').Topic} topic */
+  async function* acrossGaps(topic) {
+    for (;;) {
+      try {
+        return yield* topic
+      } catch (error) {
+        if (!(error instanceof Error && 'code' in error && error.code === 'Lost')) throw error
+        notice('some messages were missed')
+      }
+    }
+  }
+
   async function readPresence() {
-    for await (const { peer, data } of presence) {
+    for await (const { peer, data } of acrossGaps(presence)) {
       if (roster.handle(peer, decode(data))) announce()
       showStatus()
     }
   }
 
   async function readLines() {
-    for await (const { peer, data } of lines) show('line', roster.name(peer), decode(data))
+    for await (const { peer, data } of acrossGaps(lines)) show('line', roster.name(peer), decode(data))
   }
 
   const stopAnnouncing = repeat(announce, ANNOUNCE_MS)

@@ -37,9 +37,20 @@ export class SeptaError extends Error {
   }
 }
 
+/** An error that the node has returned. */
+class CallError extends SeptaError {}
+
 /** Builds an error from the fields that the module writes for it. */
 export function errorOf([code, message = '', resetCode]: string[]): SeptaError {
-  return new SeptaError(code as ErrorCode, message, resetCode === undefined ? undefined : Number(resetCode))
+  return new CallError(code as ErrorCode, message, resetCode === undefined ? undefined : Number(resetCode))
+}
+
+/**
+ * Whether a handler has refused its request itself. The refusal of one of its own calls is an ordinary failure: the reason
+ * may be private, and the caller could take "overloaded" to mean that repeating the request is safe.
+ */
+export function isOwnRefusal(error: unknown): error is SeptaError {
+  return hasCode(error, 'Refused') && !(error instanceof CallError)
 }
 
 export function hasCode(error: unknown, ...codes: ErrorCode[]): error is SeptaError {

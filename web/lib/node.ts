@@ -31,6 +31,8 @@ export interface NodeOptions {
   relays?: string | string[]
   /** Addresses to dial while the node has few connections. Default: none. */
   bootstrap?: string | string[]
+  /** Whether calls accept any peer at a `ws:` address without `/p2p/ID` on another machine. Default: false. */
+  anyPeer?: boolean
   /** Limits and timeouts by their names in septa.h, such as `{ dial_timeout_ms: 5000 }`. */
   settings?: Record<string, number | boolean>
   /** The WebAssembly module. Default: the one of the package. */
@@ -74,13 +76,22 @@ export class Node {
 
   /** @internal */
   constructor(instance: WebAssembly.Instance, options: NodeOptions) {
-    const { identity, protocols = {}, relays = [], bootstrap = [], settings = {}, wasm: _, ...others } = options
+    const {
+      identity,
+      protocols = {},
+      relays = [],
+      bootstrap = [],
+      settings = {},
+      anyPeer,
+      wasm: _,
+      ...others
+    } = options
     for (const name of Object.keys(others)) throw new SeptaError('Invalid', `createNode has no option "${name}"`)
     if (typeof WebSocket === 'undefined') {
       throw new SeptaError('State', 'there is no WebSocket here; use a browser or Node.js 26')
     }
     this.#driver = new Driver(instance)
-    this.#peers = new Peers(this.#driver)
+    this.#peers = new Peers(this.#driver, anyPeer === true)
     this.#driver.on('accepted', (handle, peer, protocol) => this.#runHandler(BigInt(handle), peer, protocol))
     this.#driver.on('dropped', (_peer, reason) => {
       if (!this.#hasDroppedListener()) console.warn(`septa: ${reason}`)

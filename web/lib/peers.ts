@@ -5,6 +5,10 @@ import type { Driver } from './driver.js'
 import { hasCode, SeptaError } from './errors.js'
 import { pace } from './pace.js'
 
+/** The addresses at which no other machine can answer: those with TLS, and those on loopback. */
+const AUTHENTICATED =
+  /^(wss:|\/\w+\/[^/]+\/tcp\/\d+\/(wss|tls)\b|(ws:\/\/|\/\w+\/)?(localhost|127(\.\d+){3}|\[?::1\]?)(:\d+)?(\/|$))/
+
 /** The end of a connection that the program has not asked for. */
 class Break extends SeptaError {}
 
@@ -14,9 +18,11 @@ export class Peers {
   readonly #driver: Driver
   /** The connected peers that the program has disconnected. */
   readonly #leaving = new Set<string>()
+  readonly #acceptsAnyPeer: boolean
 
-  constructor(driver: Driver) {
+  constructor(driver: Driver, acceptsAnyPeer: boolean) {
     this.#driver = driver
+    this.#acceptsAnyPeer = acceptsAnyPeer
     driver.on('opened', (peer, address) => {
       if (this.#count(peer, 1) === 1) driver.wake('connected', peer, address)
       this.#leaving.delete(peer)
@@ -36,6 +42,9 @@ export class Peers {
   async dial(target: string): Promise<string> {
     const address = normalize(target)
     if (this.#isAnonymous(address)) {
+      if (!this.#acceptsAnyPeer && !AUTHENTICATED.test(address)) {
+        throw new SeptaError('Invalid', `an impostor could answer at ${address}; append /p2p/ID, or set anyPeer`)
+      }
       this.#driver.call('connect_anonymous', address)
       const [peer = ''] = await this.#driver.wait('dial', this.#driver.wasm.fields()[0])
       return this.dial(peer)

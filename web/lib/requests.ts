@@ -2,7 +2,7 @@ import { unlessAborted } from './aborting.js'
 import { newHandlerId, runHandler } from './awaiting.js'
 import { type Bytes, bytesOf, type Data } from './bytes.js'
 import { type Driver, MAX_DELAY_MS } from './driver.js'
-import { hasCode, report, SeptaError } from './errors.js'
+import { isOwnRefusal, report, SeptaError } from './errors.js'
 import { type Message, receive } from './messages.js'
 import { pace } from './pace.js'
 import type { Peers } from './peers.js'
@@ -20,7 +20,7 @@ const NO_DEADLINE_MS = 2n ** 64n - 1n
 export interface RequestOptions {
   /** Milliseconds to wait for the response. The first dial of a peer does not count. Default: 30,000. */
   timeout?: number
-  /** Cancels the request, and the peer's handler. */
+  /** Cancels the request, and tells the peer's handler. */
   signal?: AbortSignal
   /**
    * Whether to wait for a peer that is away. With true, its first dial counts towards the timeout.
@@ -135,7 +135,7 @@ export class Requests {
       const response = runHandler(id, () => handler(message, controller.signal))
       this.#driver.call('respond', request, bytesOf(await response))
     } catch (error) {
-      if (hasCode(error, 'Refused')) this.#driver.tell('refuse', request, error.message)
+      if (isOwnRefusal(error)) this.#driver.tell('refuse', request, error.message)
       else if (!controller.signal.aborted) report(this.name, error)
       this.#driver.release(request)
     }

@@ -26,6 +26,8 @@ export class Sockets {
   connect(id: bigint, url: string): void {
     let socket: WebSocket
     try {
+      // RFC 7686. A browser knows itself whether it runs over Tor.
+      if (!globalThis.location && /\.onion\.?$/.test(new URL(url).hostname)) throw new Error('an onion name needs Tor')
       socket = new WebSocket(url)
     } catch (error) {
       const isMixed = error instanceof Error && error.name === 'SecurityError' && url.startsWith('ws:')
@@ -141,7 +143,7 @@ function likelyCauses(url: string): string {
     'the peer has banned this IP, or limits how often it may dial',
     /^[^[].*[a-z]/.test(hostname) && 'the name is unknown',
     protocol === 'wss:' && 'the certificate is not trusted for this host',
-    page && `the peer or its proxy refuses the origin ${page}`,
+    page && `the peer or its proxy refuses the origin ${page} (see --allow-origin)`,
     page && 'the browser blocks the port, or needs permission for the local network (see its console)',
     page?.startsWith('https:') && protocol === 'ws:' && MIXED_CONTENT,
   ]

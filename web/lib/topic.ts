@@ -9,8 +9,8 @@ import { BLOCKED } from './wasm.js'
 /**
  * Messages that reach all subscribers of this name, by gossipsub.
  *
- * Publishers do not wait for a slow reader: beyond 1,024 unread messages or 8 MiB the oldest are lost, and the node's
- * event `dropped` reports it at the next read, or when the node closes.
+ * Publishers do not wait for a slow reader: beyond 1,024 unread messages or 8 MiB the oldest are lost, and the next
+ * read fails with `Lost`. Later reads go on after the gap.
  */
 export class Topic {
   readonly name: string

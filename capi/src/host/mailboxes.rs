@@ -122,6 +122,11 @@ impl Mailboxes {
         std::mem::take(&mut mailbox.is_armed).then_some(Output::Receivable { handle, user: mailbox.user })
     }
 
+    /// Works like [`receivable`](Self::receivable), even if the program has not read up to the end since the last one.
+    pub(super) fn receivable_again(&mut self, key: &Key) -> Option<Output> {
+        self.find(key).map(|(handle, mailbox)| Output::Receivable { handle, user: mailbox.user })
+    }
+
     pub(super) fn sendable(&mut self, key: &Key, peer: Option<PeerId>) -> Option<Output> {
         self.find(key).map(|(handle, mailbox)| Output::Sendable { handle, user: mailbox.user, peer })
     }

@@ -47,7 +47,7 @@ enum State {
 impl Host {
     /// Names the addresses that the program has bound, so that those with `/ws` accept WebSockets.
     ///
-    /// Their sockets need [`accepted_at`](Self::accepted_at). Without `origins`, all are allowed. `proxies` are the IPs
+    /// Their sockets need [`accepted_at`](Self::accepted_at). Without `origins`, only local pages get in. `proxies` are the IPs
     /// or networks whose `X-Forwarded-For` is believed.
     pub fn websocket<T: AsRef<str>>(&mut self, listeners: &[T], origins: &[T], proxies: &[T]) -> Result<()> {
         let listeners = parse_list(listeners)?;
@@ -252,7 +252,13 @@ impl Running {
             Action::Connect { id, addr } => self.dial(id, addr.socket_addr()?, Vec::new()),
             Action::ConnectFrom { id, addr, ports } => self.dial(id, addr.socket_addr()?, ports),
             Action::Resolve { id, addr } => {
-                let (lookup, name) = (self.new_handle(), Named::of(&addr)?.name.to_owned());
+                let name = Named::of(&addr)?.name.to_owned();
+                if septa_core::multiaddr::notation::check_resolvable(&name).is_err() {
+                    self.core.handle_resolved(self.now, id, &[]);
+                    return None;
+                }
+
+                let lookup = self.new_handle();
                 if self.lookups.len() == MAX_LOOKUPS {
                     self.lookups.pop_first();
                 }

@@ -124,12 +124,15 @@ impl Running {
 
     pub(super) fn next_of_topic(&mut self, name: Arc<str>) -> Result<Option<Message>> {
         let mesh = self.start_mesh()?;
-        loop {
-            match self.core[mesh].try_next(&name) {
-                Ok(next) => return Ok(next.map(|next| message(next.from, next.data))),
-                Err(RecvError::Lagged(count)) => self.report_lag(name.clone(), count),
-                Err(error) => return Err(ErrorKind::Ended.because(error)),
+        match self.core[mesh].try_next(&name) {
+            Ok(next) => Ok(next.map(|next| message(next.from, next.data))),
+            Err(RecvError::Lagged(count)) => {
+                // A loop that reads until the first error must be woken for the messages after the gap.
+                self.report_lag(name.clone(), count);
+                self.pending.extend(self.mailboxes.receivable_again(&Key::Topic(name.clone())));
+                Err(lag(&name, count))
             }
+            Err(error) => Err(ErrorKind::Ended.because(error)),
         }
     }
 
@@ -142,8 +145,7 @@ impl Running {
     }
 
     fn report_lag(&mut self, name: Arc<str>, count: u64) {
-        let cause = RecvError::Lagged(count);
-        let error = ErrorKind::Lost.because(format_args!("topic {name:?}: {cause}")).with_messages(count);
+        let error = lag(&name, count);
         self.pending.extend(self.mailboxes.dropped(&Key::Topic(name), error));
     }
 
@@ -196,6 +198,11 @@ fn without_settings(notice: &Notice, cause: Loss) -> String {
         Some((problem, advice)) if names_settings && advice.contains('`') => problem.to_owned(),
         _ => text,
     }
+}
+
+fn lag(topic: &str, count: u64) -> crate::Error {
+    let what = format_args!("topic {topic:?}: {}; handle this error to read on", RecvError::Lagged(count));
+    ErrorKind::Lost.because(what).with_messages(count)
 }
 
 #[cfg(test)]

@@ -90,10 +90,11 @@ fn a_topic_that_is_not_read_reports_its_loss() {
         pair.settle();
     }
     assert_eq!(pair.b.others, [Output::Receivable { handle: reader, user: 0 }]);
+    assert_fails(pair.b.host.receive(reader), ErrorKind::Lost, "not read in time: 2");
+    pair.settle();
+    assert_matches!(&pair.b.others[1..], [Output::Dropped { .. }, Output::Receivable { .. }]);
     let numbers: Vec<_> = from_fn(|| pair.b.host.receive(reader).ok()).map(|message| message.data[0]).collect();
     assert_eq!(numbers, Vec::from_iter(2..169));
-    pair.settle();
-    assert_matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2"));
 }
 
 #[test]
@@ -110,7 +111,7 @@ fn a_shutdown_reports_the_loss_of_a_topic_that_was_not_read_again() {
     pair.b.host.shutdown_gracefully(0, MINUTE).unwrap();
     pair.settle();
     take!(pair.b, Event::Stopped => ());
-    assert_matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2"));
+    assert_matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().contains("in time: 2"));
     assert_eq!(from_fn(|| pair.b.host.receive(reader).ok()).count(), 167);
 }
 

@@ -3,7 +3,7 @@
     async with septa.Node() as node:
         stream = await node.open(address, "/echo/1")
         await stream.write(b"hello")
-        print(await stream.read())
+        print(await stream.readexactly(5))
 
 `Node` is for asyncio and uvloop. `Host` is the same node without I/O, for any other loop.
 """

@@ -1,5 +1,6 @@
 """Listen addresses, between the forms of libp2p and of sockets."""
 
+from itertools import pairwise
 from typing import cast
 
 from ._native import parse_listen
@@ -29,6 +30,14 @@ def dialable(ip: str, port: int, transport: str) -> str:
     return multiaddr({"0.0.0.0": "127.0.0.1", "::": "::1"}.get(ip, ip), port, transport)
 
 
+def _refuse_host_and_port(addresses: list[str]) -> None:
+    """Refuse a host that is followed by its port. By itself, the port would be open on every interface."""
+    for host, port in pairwise(addresses):
+        has_port = host.isdigit() or "/" in host or host.count(":") == 1 or "]:" in host
+        if port.strip().isdigit() and not has_port:
+            raise ValueError(f"cannot listen on {addresses!r}; write the port as a number, as in {(host, int(port))!r}")
+
+
 def split_listen(
     listen: str | tuple[str, int] | list[str] | None,
 ) -> tuple[list[tuple[tuple[str, int], list[str]]], list[tuple[str, int]]]:
@@ -37,6 +46,8 @@ def split_listen(
     quic = []
     # JSON has no tuples, so a host and a port can come as a list.
     is_several = isinstance(listen, list) and all(isinstance(address, str) for address in listen)
+    if is_several:
+        _refuse_host_and_port(cast("list[str]", listen))
     for address in cast("list[str]", listen if is_several else [] if listen is None else [listen]):
         host, port, transport = socket_of(address)
         socket = host, port

@@ -84,8 +84,7 @@ class Named:
                 self._mailboxes.wake((handle, peer))
             case events.Cancelled(request):
                 for requests in self._requests.values():
-                    if task := requests._tasks.get(request):
-                        task.cancel()
+                    requests._handle_cancelled(request)
             case events.Closed(peer=str(peer)):
                 self.wake_senders(peer)
             case events.Reserved():

@@ -57,7 +57,8 @@ class Node:
         relays: The addresses of relays through which peers can reach this node. Default: none.
         bootstrap: Addresses to dial while the node has few connections. Default: none.
         mdns: Whether to find peers on the local network. To be found, listen on "0.0.0.0". Default: False.
-        allowed_origins: The sites whose web pages can open a WebSocket. Default: all.
+        allowed_origins: The sites whose web pages can open a WebSocket, or `"*"`. Default: pages from loopback, and
+            pages from the IP address that they have dialed.
         trusted_proxies: The IPs or networks whose X-Forwarded-For names the client of a WebSocket. Default: none.
         on_event: A plain function that is called with each `events.PeerEvent`. It takes over the losses that
             come before the shutdown, which then does not raise for them. Default: events are only logged.

@@ -25,6 +25,7 @@ class Requests:
         self._mailboxes, self._host, self._handle, self._name = mailboxes, host, handle, name
         self._handler: RequestHandler | None = None
         self._context = copy_context()
+        self._with_cancellation = False
         # By request. The host limits those that are not answered.
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._senders: dict[int, str] = {}
@@ -49,7 +50,7 @@ class Requests:
         If the peer is kept or has been connected, the request follows it through a restart until the timeout, and is
         never handled twice. A peer that is not kept is waited for once, and without a timeout for 30 seconds. Until it
         connects again, later requests then raise DialError after their own dial, as they do for a new peer. With
-        `wait_for_ready`, the request always waits, or never. Cancelling the call cancels the peer's handler.
+        `wait_for_ready`, the request always waits, or never. Cancelling the call tells the peer.
 
         Up to 4096 requests to one peer wait for their turn. A further one raises Error, and is not sent.
 
@@ -61,6 +62,11 @@ class Requests:
         self._mailboxes.read_first()
         try:
             return await self._send(peer, data, seconds, wait_for_ready)
+        except RequestRefusedError as refusal:
+            refusal._is_received = True
+            if not refusal._is_at_deadline:
+                raise
+            cause, is_unhandled = str(refusal), refusal.is_unhandled
         except Error as error:
             if not error._is_at_deadline or isinstance(error, DialError):
                 raise
@@ -70,11 +76,16 @@ class Requests:
         timed_out.is_unhandled = is_unhandled
         raise timed_out
 
-    def serve(self, handler: RequestHandler, *, max_handlers: int | None = None) -> None:
+    def serve(
+        self, handler: RequestHandler, *, max_handlers: int | None = None, with_cancellation: bool = False
+    ) -> None:
         """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
 
         To refuse, raise `RequestRefusedError("the reason")`. Any other exception refuses without its text, and goes to
-        the loop's exception handler. The task is cancelled if the peer stops waiting.
+        the loop's exception handler.
+
+        A handler runs to its end even if the peer stops waiting, so that it is never cut between two steps. With
+        `with_cancellation`, its task is cancelled then.
 
         `max_handlers` states how many run at once. Further requests wait, as they do before this call, and peers take
         turns. Under overload, those that could not be answered in time are refused early. By default, 1024 run at
@@ -88,6 +99,7 @@ class Requests:
             self._host.set_max_handlers(self._handle, max_handlers)
 
         self._handler, self._context = handler, copy_context()
+        self._with_cancellation = with_cancellation
         # A node that is not running has no requests.
         with suppress(RuntimeError, ClosedError):
             self._mailboxes.command()
@@ -114,6 +126,10 @@ class Requests:
             task.add_done_callback(partial(self._end, request))
             self._senders[request] = sender
 
+    def _handle_cancelled(self, request: int) -> None:
+        if (task := self._tasks.get(request)) and (self._with_cancellation or is_unstarted(task)):
+            task.cancel()
+
     def _cancel_unstarted(self, peer: str) -> None:
         for request, task in self._tasks.items():
             if self._senders[request] == peer and is_unstarted(task):
@@ -125,6 +141,8 @@ class Requests:
             try:
                 answer = partial(self._host.respond, request, as_bytes(await handler(message)))
             except RequestRefusedError as refusal:
+                if refusal._is_received:
+                    raise
                 answer = partial(self._host.refuse, request, str(refusal))
             # The peer may have stopped waiting.
             with suppress(ConnectionLostError):

@@ -56,11 +56,16 @@ class Stream:
         """The name of the protocol, such as "/echo/1"."""
         return self._protocol
 
-    async def read(self, n: int = CHUNK) -> bytes:
+    async def read(self, n: int | None = None) -> bytes:
         """Return up to `n` bytes as soon as there are any, or b"" once the peer has finished.
 
-        Unlike in asyncio, `read()` does not wait for the end of the stream. `read_all` does.
+        `n` is required, because the result can be a part of what the peer has written. `read_all` reads to the end.
         """
+        if n is None:
+            raise TypeError(
+                "read() needs a size, because it can return a part of the data; "
+                "use read_all() for all of it, or `async for chunk in stream`"
+            )
         if n < 0:
             raise ValueError("n is negative; read_all() reads to the end of the stream")
         if self._pacer.is_due():
@@ -248,7 +253,7 @@ class Stream:
         return self
 
     async def __anext__(self) -> bytes:
-        if data := await self.read():
+        if data := await self.read(CHUNK):
             return data
         raise StopAsyncIteration
 

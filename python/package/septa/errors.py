@@ -53,7 +53,13 @@ class StreamResetError(Error, ConnectionResetError):
 
 
 class RequestRefusedError(Error):
-    """The peer has refused a request, and the text is its reason. A handler raises this to refuse one."""
+    """The peer has refused a request, and the text is its reason. A handler raises this to refuse one.
+
+    A refusal that a handler has received from another peer counts as an ordinary failure of that handler. Its reason
+    may be private, and its caller could take "overloaded" to mean that repeating the request is safe.
+    """
+
+    _is_received = False
 
 
 class RequestTimeoutError(Error, TimeoutError):
@@ -65,7 +71,10 @@ class DhtError(Error):
 
 
 class UndeliveredError(Error):
-    """A flush has failed for this number of `messages`. Unless they are still queued, they may not have arrived."""
+    """A flush has failed for this number of `messages`, or a topic's reader has missed them.
+
+    After a flush, they may not have arrived, unless they are still queued.
+    """
 
     def __init__(self, message: str, messages: int = 0, is_queued: bool = False) -> None:
         super().__init__(message)
