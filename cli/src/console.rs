@@ -13,6 +13,8 @@ use crate::signals;
 
 /// Maximum text queued for a reader, in bytes. Keeps an output that is not read from filling the memory.
 const MAX_QUEUED: usize = 256 << 10;
+/// Replaces that maximum for [data](WhenFull::Lose).
+const MAX_QUEUED_DATA: usize = 16 << 20;
 
 /// How long the end of the program waits for a reader that accepts no output.
 const LAST_WORDS: Duration = Duration::from_secs(1);
@@ -33,6 +35,8 @@ fn put(mut out: impl Write, text: &str) -> io::Result<()> {
 pub(crate) enum WhenFull {
     /// Drop it and count it. The function formats the count, which is printed in place of the missing lines.
     Drop(fn(u64) -> String),
+    /// Like `Drop`, with a longer queue. The line is data, so the end of the program waits for it, and fails without it.
+    Lose(fn(u64) -> String),
     /// Wait for room. Use this only where no node can be delayed.
     Wait,
     /// Queue it anyway, for the single result of a command.
@@ -74,6 +78,22 @@ impl Console {
         queue.push(line, when_full);
         drop(queue);
         self.changed.notify_all();
+    }
+
+    /// Notes lines of data that were lost before they could be printed.
+    pub(crate) fn note_lost(&self, lines: u64) {
+        self.lock().lost += lines;
+    }
+
+    /// The number of lines of data that the reader has not got, including those that are still queued.
+    pub(crate) fn lost(&self) -> u64 {
+        let queue = self.lock();
+        queue.lost + queue.unwritten_data()
+    }
+
+    /// Whether a line of data is still queued.
+    pub(crate) fn has_data(&self) -> bool {
+        self.lock().unwritten_data() > 0
     }
 
     /// Waits until every line is written, and returns the first error. If `is_urgent`, gives up once the reader has
@@ -147,6 +167,10 @@ struct Queue {
     written: u64,
     /// Number of lines dropped since the queue was full, and the function that formats it.
     dropped: Option<(u64, Notice)>,
+    /// Number of lines of data that were dropped.
+    lost: u64,
+    /// The value that `written` has once the last line of data is written.
+    data_end: u64,
     /// The reader has closed its end, and lines are discarded.
     is_closed: bool,
     /// The first error in writing a line.
@@ -161,6 +185,8 @@ impl Queue {
             is_writing: false,
             written: 0,
             dropped: None,
+            lost: 0,
+            data_end: 0,
             is_closed: false,
             error: None,
         }
@@ -178,11 +204,23 @@ impl Queue {
             WhenFull::Drop(word) if self.dropped.is_some() || !self.has_room(&line) => {
                 self.dropped = Some((self.dropped.map_or(0, |(lines, _)| lines) + 1, word));
             }
+            WhenFull::Lose(word) if self.bytes + line.len() > MAX_QUEUED_DATA => {
+                self.dropped = Some((self.dropped.map_or(0, |(lines, _)| lines) + 1, word));
+                self.lost += 1;
+            }
             _ => {
                 self.fill_gap();
                 self.append(line);
+                if matches!(when_full, WhenFull::Lose(_)) {
+                    self.data_end = self.written + u64::from(self.is_writing) + self.lines.len() as u64;
+                }
             }
         }
+    }
+
+    /// A reader that has closed its end wants no more.
+    fn unwritten_data(&self) -> u64 {
+        if self.is_closed { 0 } else { self.data_end.saturating_sub(self.written) }
     }
 
     fn append(&mut self, line: String) {
@@ -234,6 +272,17 @@ mod tests {
         let lines = std::iter::from_fn(|| queue.next().inspect(|_| queue.on_written())).collect();
         assert!(queue.is_written());
         lines
+    }
+
+    #[test]
+    fn data_has_a_longer_queue_and_counts_until_it_is_written() {
+        let mut queue = Queue::new();
+        for _ in 0..5 {
+            queue.push("x".repeat(MAX_QUEUED_DATA / 4), WhenFull::Lose(|lines| format!("{lines} lost")));
+        }
+        assert_eq!((queue.lost, queue.unwritten_data()), (1, 4));
+        assert_eq!(written(&mut queue)[4..], ["1 lost\n"]);
+        assert_eq!((queue.lost, queue.unwritten_data()), (1, 0));
     }
 
     #[test]

@@ -24,6 +24,18 @@ pub(crate) fn load(file: &Path) -> Result<Key, Failure> {
     load_with(file, |content| Key::from_saved(content).map_err(invalid))
 }
 
+/// Reads the read key of a registry, from standard input if `file` is `-`.
+pub(crate) fn load_read_key(file: &Path) -> Result<Key, Failure> {
+    let hint = "type the whole line that septa publish or septa follow prints, with its echo";
+    let parse = |content: &[u8]| {
+        Key::from_saved(content).map_err(|_| Failure::new("--read-key needs a key of 64 hexadecimal digits", hint))
+    };
+    if file != "-" {
+        return load_with(file, parse);
+    }
+    parse(&small_file::read_from(io::stdin(), MAX_LEN).map_err(|error| small_file::cannot_read("the input", &error))?)
+}
+
 /// Reads the key of a private network.
 pub(crate) fn load_swarm_key(file: &Path) -> Result<SwarmKey, Failure> {
     let invalid = |_| {

@@ -87,7 +87,14 @@ fn main() -> ExitCode {
         Err(failure) => report(Err(failure), output),
     };
     let is_urgent = || !has_result || signals::requested_stop().is_some();
-    let code = match console::STDOUT.finish(is_urgent) {
+    let has_data = console::STDOUT.has_data();
+    let code = match console::STDOUT.finish(|| if has_data { signals::requested_stop().is_some() } else { is_urgent() })
+    {
+        Ok(()) if console::STDOUT.lost() > 0 => {
+            let what = format!("{} lines have not reached the output", console::STDOUT.lost());
+            report(Err(Failure::new(what, "read the output faster").with_code(("lost", true))), Output::new(false))
+                .max(code)
+        }
         Ok(()) => code,
         Err(error) => {
             let message = format!("the output could not be written: {error}");
@@ -110,6 +117,10 @@ fn begin(has_node: bool, output: Output) -> Result<(Runtime, Context), Failure> 
         .map_err(|error| Failure::new(format_args!("cannot start: {error}"), "check the limits of this process"))?;
     let context = {
         let _entered = runtime.enter();
+        // `nohup` takes the terminal away, so this does not undo it.
+        if has_node && std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+            signals::watch_hangup();
+        }
         Context::new(output)?
     };
     Ok((runtime, context))
@@ -136,6 +147,7 @@ async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Chat(args) => commands::chat::run(context, args).await,
         Command::Key { command: KeyCommand::New { out, swarm: false } } => commands::key::new(context, &out),
         Command::Key { command: KeyCommand::New { out, swarm: true } } => commands::key::new_swarm_key(context, &out),
+        Command::Key { command: KeyCommand::Cargo { home } } => commands::key::cargo(context, &home),
         Command::Node(flags) => commands::node::run(context, flags).await,
         Command::Packages(command) => commands::packages::run(context, command).await,
         Command::Control(command) => commands::control::run(command, context.output).await,

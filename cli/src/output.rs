@@ -55,6 +55,12 @@ impl Output {
         self.console().print(line, self.when_full());
     }
 
+    /// Works like [`print`](Self::print), for data that a script needs whole. If it is dropped, the program fails at its end.
+    pub(crate) fn data(self, text: impl Display, json: Value) {
+        let line = if self.json { escape::json(&json) } else { escape::line(&text.to_string()) };
+        self.console().print(line, WhenFull::Lose(self.notice_of_gap()));
+    }
+
     /// Prints the result of a command, which is never dropped. The text may have several lines.
     pub(crate) fn result(self, text: impl Display, json: Value) {
         let text = if self.json { escape::json(&json) } else { escape::lines(&text.to_string()) };
@@ -114,13 +120,11 @@ impl Output {
     }
 
     fn when_full(self) -> WhenFull {
-        match self {
-            Self { is_lossless: true, .. } => WhenFull::Wait,
-            Self { json: true, .. } => {
-                WhenFull::Drop(|lines| json!({ "event": "lines dropped", "lines": lines }).to_string())
-            }
-            _ => WhenFull::Drop(dropped),
-        }
+        if self.is_lossless { WhenFull::Wait } else { WhenFull::Drop(self.notice_of_gap()) }
+    }
+
+    fn notice_of_gap(self) -> fn(u64) -> String {
+        if self.json { |lines| json!({ "event": "lines dropped", "lines": lines }).to_string() } else { dropped }
     }
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn extend_grace(by: Duration) {
 
 /// Lets SIGHUP end the program gracefully, too. Must be called within a tokio runtime.
 ///
-/// Only for a command that draws on a terminal, because a handler undoes `nohup`.
+/// Only for a command that uses a terminal, because a handler undoes `nohup`.
 pub(crate) fn watch_hangup() {
     #[cfg(unix)]
     if let Ok(mut hangup) = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()) {

@@ -34,7 +34,7 @@ pub(crate) struct ChatArgs {
     pub(crate) relays: Relays,
     #[command(flatten)]
     pub(crate) port_map: PortMap,
-    /// Neither search the local network nor announce this node there.
+    /// Neither search the local network nor announce this node there. An ADDRESS, or listening on loopback, implies this.
     #[arg(long)]
     pub(crate) no_mdns: bool,
     /// The identity file, which keeps the tag after your nick the same. Default: a new identity for this run.

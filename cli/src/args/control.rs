@@ -148,11 +148,17 @@ pub(crate) enum StateCommand {
         /// The text to store, or - for standard input.
         #[arg(allow_negative_numbers = true)]
         value: String,
+        /// Do not wait until the node has saved the change to its --snapshots.
+        #[arg(long)]
+        no_flush: bool,
     },
     /// Delete a key.
     Del {
         /// The key.
         key: String,
+        /// Do not wait until the node has saved the change to its --snapshots.
+        #[arg(long)]
+        no_flush: bool,
     },
     /// Print keys and their values.
     List {

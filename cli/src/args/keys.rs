@@ -1,6 +1,6 @@
 //! The arguments of `id` and `key`.
 
-use std::path::PathBuf;
+use std::{ffi::OsString, path::PathBuf};
 
 use clap::Subcommand;
 
@@ -53,5 +53,11 @@ pub(crate) enum KeyCommand {
         /// Write the swarm.key of a private network, for --swarm-key and for other libp2p programs.
         #[arg(long)]
         swarm: bool,
+    },
+    /// Print the token with which cargo reads private registries from septa node --cargo.
+    Cargo {
+        /// The home folder of that node. Default: SEPTA_HOME, or ~/.septa.
+        #[arg(long, value_name = "FOLDER")]
+        home: Option<OsString>,
     },
 }

@@ -107,7 +107,7 @@ pub(crate) struct NodeFlags(pub(crate) Vec<(&'static str, Vec<OsString>)>);
 
 impl NodeFlags {
     /// Collects the flags of another command that have a value.
-    pub(super) fn given<const N: usize>(flags: [(&'static str, &Option<OsString>); N]) -> Self {
+    pub(crate) fn given<const N: usize>(flags: [(&'static str, &Option<OsString>); N]) -> Self {
         Self(flags.into_iter().filter_map(|(name, value)| Some((name, vec![value.clone()?]))).collect())
     }
 }

@@ -91,6 +91,14 @@ pub(crate) struct RegistryArgs {
     pub(crate) only: Option<PeerId>,
 }
 
+/// How far a change of a registry must spread.
+#[derive(Args, Debug)]
+pub(crate) struct SpreadArgs {
+    /// With 1, fail unless another node hears of the change. With 0, do not. Default: 1, unless septa node runs.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=1))]
+    pub(crate) copies: Option<u8>,
+}
+
 /// Arguments of `publish`.
 #[derive(Args, Debug)]
 #[command(disable_version_flag = true)]
@@ -121,9 +129,12 @@ pub(crate) struct PublishArgs {
     /// Your name in a new registry. Default: your login name.
     #[arg(long = "as", value_name = "NAME", value_parser = publisher)]
     pub(crate) publisher: Option<Name>,
-    /// Wait until this many other nodes have the whole package, and fail otherwise.
+    /// Wait until this many other nodes have the whole package, and fail otherwise. Default: 1, unless septa node runs.
     #[arg(long, value_name = "N")]
     pub(crate) copies: Option<usize>,
+    /// Let anybody who can connect read your registry from now on, without its read key.
+    #[arg(long)]
+    pub(crate) public: bool,
     /// List the files that would be published and check the release, but publish nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -141,6 +152,8 @@ pub(crate) struct YankArgs {
     #[arg(value_parser = release)]
     pub(crate) release: (Spec, Version),
     #[command(flatten)]
+    pub(crate) spread: SpreadArgs,
+    #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
 
@@ -156,6 +169,8 @@ pub(crate) struct OwnerArgs {
     #[arg(long, value_name = "PUBLISHER", value_delimiter = ',')]
     pub(crate) remove: Vec<Name>,
     #[command(flatten)]
+    pub(crate) spread: SpreadArgs,
+    #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
 
@@ -168,6 +183,8 @@ pub(crate) struct AdmitArgs {
     /// The key that septa follow has printed on the publisher's machine.
     #[arg(value_parser = key)]
     pub(crate) key: PeerId,
+    #[command(flatten)]
+    pub(crate) spread: SpreadArgs,
 }
 
 /// Arguments of `remove`.
@@ -179,6 +196,8 @@ pub(crate) struct RemoveArgs {
     /// Also undo the key's yanks, and those of its changes of owners that your node has not confirmed yet.
     #[arg(long)]
     pub(crate) stolen: bool,
+    #[command(flatten)]
+    pub(crate) spread: SpreadArgs,
 }
 
 /// Arguments of `unfollow`.
@@ -198,6 +217,12 @@ pub(crate) struct FollowArgs {
     /// Where its nodes are, as HOST:PORT or multiaddrs. Default: search the local network.
     #[arg(value_delimiter = ',', value_parser = address::of_seed)]
     pub(crate) address: Vec<Multiaddr>,
+    /// A file with the registry's read key, or - for standard input. The home folder remembers the key.
+    #[arg(long, value_name = "FILE", requires = "key")]
+    pub(crate) read_key: Option<PathBuf>,
+    /// Stop using a read key. Anybody who can connect to this node can then read the registry.
+    #[arg(long, requires = "key", conflicts_with = "read_key")]
+    pub(crate) public: bool,
 }
 
 /// Arguments of `search`.

@@ -17,8 +17,11 @@ pub(crate) struct SshArgs {
     /// The public keys of the guests, in OpenSSH's format. It is reread every 5 s.
     #[arg(long, value_name = "FILE", requires = "ssh")]
     pub(crate) authorized_keys: Option<PathBuf>,
-    /// Close the room to all but the guests: connect to no other node, whatever the other options say.
+    /// Also let other nodes into a room with guests. Anyone who can reach a node of the room can then read and write.
     #[arg(long, requires = "ssh")]
+    pub(crate) open: bool,
+    /// Ignore the options that connect to other nodes, instead of refusing them without --open.
+    #[arg(long, requires = "ssh", conflicts_with = "open")]
     pub(crate) guests_only: bool,
     /// The key by which ssh recognises this chat. It is created if it is missing. Default: ~/.septa/ssh_host.key.
     #[arg(long, value_name = "FILE", requires = "ssh")]
@@ -29,6 +32,13 @@ pub(crate) struct SshArgs {
     /// Maximum number of SSH sessions from one IPv4 address or IPv6 /64.
     #[arg(long, value_name = "COUNT", default_value_t = 8, requires = "ssh", value_parser = sessions())]
     pub(crate) max_sessions_per_address: usize,
+}
+
+impl SshArgs {
+    /// Whether only the guests can enter, so that the chat neither accepts nor dials other nodes.
+    pub(crate) fn closes_room(&self) -> bool {
+        self.ssh.is_some() && !self.open
+    }
 }
 
 fn sessions() -> RangedU64ValueParser<usize> {

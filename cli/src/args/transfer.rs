@@ -85,7 +85,8 @@ impl RecvArgs {
 
     /// Returns the code and the address, which can come in either order. `typed` can be the sender's whole line.
     pub(crate) fn code_and_address(&self, typed: &str) -> Result<(Code, Option<Multiaddr>), String> {
-        let typed = typed.trim().strip_prefix("septa recv ").unwrap_or(typed);
+        let typed =
+            typed.trim().trim_start_matches("echo ").trim_start_matches("septa recv ").replace("| septa recv", " ");
         let (mut addresses, code): (Vec<_>, Vec<_>) =
             self.words().chain(typed.split_whitespace()).partition(is_address);
         addresses.dedup();

@@ -75,8 +75,8 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
 fn state_request(command: StateCommand) -> Result<Request, Failure> {
     Ok(match command {
         StateCommand::Get { key } => Request::StateGet { key },
-        StateCommand::Set { key, value } => Request::StateSet { key, value: or_stdin(value)? },
-        StateCommand::Del { key } => Request::StateDel { key },
+        StateCommand::Set { key, value, no_flush } => Request::StateSet { key, value: or_stdin(value)?, no_flush },
+        StateCommand::Del { key, no_flush } => Request::StateDel { key, no_flush },
         StateCommand::Flush => Request::StateFlush,
         StateCommand::Export { .. } => Request::StateExport,
         StateCommand::List { prefix } => Request::StateList { prefix: prefix.unwrap_or_default() },
@@ -134,6 +134,7 @@ async fn ask(socket: &Path, args: &ControlArgs, request: &Request, retries: bool
 }
 
 async fn follow(socket: &Path, args: &ControlArgs, request: &Request, output: Output) -> Result<(), Failure> {
+    let mut has_missed = false;
     let show = |event| match event {
         Event::Subscribed => output.json_only(|| json!({ "event": "following" })),
         Event::Message { from, text: Ok(text) } => output.print(
@@ -143,13 +144,20 @@ async fn follow(socket: &Path, args: &ControlArgs, request: &Request, output: Ou
         Event::Message { from, text: Err(base64) } => {
             output.print("(not text)", json!({ "event": "message", "from": from, "base64": base64 }))
         }
-        Event::Missed(count) if output.is_json() => output.json_line(json!({ "event": "missed", "count": count })),
         Event::Missed(count) => {
-            warn(format_args!("up to {count} messages were missed here; read faster, or check the network"))
+            has_missed = true;
+            if output.is_json() {
+                output.json_line(json!({ "event": "missed", "count": count }));
+            } else {
+                warn(format_args!("up to {count} messages were missed here; read faster, or check the network"));
+            }
         }
         _ => {}
     };
     match control::converse(socket, request, args.timeout.max(MIN_SILENCE), show).await? {
+        Outcome::Answer(_) if has_missed => {
+            Err(Failure::new("the output has a gap", "read faster, or check the network").with_code(("lost", true)))
+        }
         Outcome::Answer(_) => Ok(()),
         Outcome::Gone(failure) => Err(failure),
     }

@@ -1,11 +1,11 @@
-//! `septa key`: the keys of clusters and of private networks.
+//! `septa key`: the keys of clusters and of private networks, and the token for cargo.
 
-use std::path::Path;
+use std::{ffi::OsString, path::Path};
 
 use septa_core::{SwarmKey, group::Key};
 use serde_json::json;
 
-use crate::{context::Context, failure::Failure, key_file, output::untrusted};
+use crate::{args::NodeFlags, context::Context, failure::Failure, key_file, output::untrusted, settings};
 
 /// `septa key new`.
 pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
@@ -18,6 +18,14 @@ pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
 pub(crate) fn new_swarm_key(context: &Context, out: &Path) -> Result<(), Failure> {
     key_file::save_swarm_key(out, &SwarmKey::generate(context.seed()))?;
     print(context, out, "--swarm-key");
+    Ok(())
+}
+
+/// `septa key cargo`.
+pub(crate) fn cargo(context: &Context, home: &Option<OsString>) -> Result<(), Failure> {
+    let (options, _) = settings::of_command(NodeFlags::given([("home", home)]))?;
+    let token = options.home.cargo_token(context.seed())?.to_hex();
+    context.output.result(token.as_str(), json!({ "ok": true, "token": token.as_str() }));
     Ok(())
 }
 

@@ -133,6 +133,9 @@ async fn resolve(mut addresses: Vec<Multiaddr>) -> Result<Vec<Multiaddr>, Failur
         else {
             continue;
         };
+        if septa_core::multiaddr::notation::check_resolvable(name).is_err() {
+            continue;
+        }
         let found = lookup_host((name, port)).await.map_err(|error| {
             Failure::new(format_args!("cannot resolve {name}: {error}"), "check --announce, or give an IP address")
         })?;

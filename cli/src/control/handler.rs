@@ -93,12 +93,20 @@ impl Target {
             Request::Leave if self.cluster.is_none() => response["left"] = false.into(),
             Request::Leave => self.hand_off().await?,
             Request::Members => response = self.members()?,
-            Request::StateGet { key } => response = entry(&key, state()?.get(&key)),
-            Request::StateSet { key, value } => state()?.set(&key, &value)?,
-            Request::StateDel { key } => state()?.remove(&key)?,
+            Request::StateGet { key } => response = entry(&key, state()?.get(&key)?),
+            Request::StateSet { key, value, no_flush } => {
+                state()?.set(&key, &value)?;
+                self.save_write(no_flush).await?;
+            }
+            Request::StateDel { key, no_flush } => {
+                state()?.remove(&key)?;
+                self.save_write(no_flush).await?;
+            }
             Request::StateList { prefix } => {
                 let state = state()?;
-                response["entries"] = state.keys(&prefix).iter().map(|key| entry(key, state.get(key))).collect();
+                // A value that a program has written as another type is listed without its text.
+                let listed = |key: &String| entry(key, state.get(key).unwrap_or_default());
+                response["entries"] = state.keys(&prefix).iter().map(listed).collect();
             }
             Request::CacheGet { cache, key } => {
                 response = entry(&key, open(&cache, CacheOptions::default())?.get(&key).await?)
@@ -130,6 +138,15 @@ impl Target {
         }
         response["ok"] = true.into();
         Ok(response)
+    }
+
+    /// Waits until the store of snapshots, if there is one, has a write to the state.
+    async fn save_write(&self, no_flush: bool) -> Result<(), Failure> {
+        let cluster = self.cluster()?;
+        if !no_flush && cluster.inspect(|instance| instance.has_store()) {
+            cluster.state().flush().await?;
+        }
+        Ok(())
     }
 
     fn packages(&self) -> Result<&Service, Failure> {

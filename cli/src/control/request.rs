@@ -28,22 +28,63 @@ pub(crate) enum Request {
     Ready,
     Leave,
     Members,
-    StateGet { key: String },
-    StateSet { key: String, value: String },
-    StateDel { key: String },
-    StateList { prefix: String },
-    CacheGet { cache: String, key: String },
-    CachePut { cache: String, key: String, value: String, ttl: Duration },
-    CacheDel { cache: String, key: String },
-    CacheClear { cache: String },
+    StateGet {
+        key: String,
+    },
+    StateSet {
+        key: String,
+        value: String,
+        #[serde(default)]
+        no_flush: bool,
+    },
+    StateDel {
+        key: String,
+        #[serde(default)]
+        no_flush: bool,
+    },
+    StateList {
+        prefix: String,
+    },
+    CacheGet {
+        cache: String,
+        key: String,
+    },
+    CachePut {
+        cache: String,
+        key: String,
+        value: String,
+        ttl: Duration,
+    },
+    CacheDel {
+        cache: String,
+        key: String,
+    },
+    CacheClear {
+        cache: String,
+    },
     CacheStats,
-    Packages { call: Box<Call> },
+    Packages {
+        call: Box<Call>,
+    },
     HandOver,
-    Inspect { call: inspect::Call },
+    Inspect {
+        call: inspect::Call,
+    },
     StateFlush,
     // A request of its own, because an older node would ignore a new field and report success.
-    CacheWrite { cache: String, key: String, value: Option<(String, Duration)>, writes: Writes },
-    TopicPublish { topic: String, message: String },
-    TopicFollow { topic: String, count: Option<u64> },
+    CacheWrite {
+        cache: String,
+        key: String,
+        value: Option<(String, Duration)>,
+        writes: Writes,
+    },
+    TopicPublish {
+        topic: String,
+        message: String,
+    },
+    TopicFollow {
+        topic: String,
+        count: Option<u64>,
+    },
     StateExport,
 }

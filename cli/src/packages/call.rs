@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ffi::OsString, fmt, time::Duration};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::{
     content::ContentId,
-    registry::{FullName, Label, Name, Spec, Version},
+    registry::{Access, FullName, Label, Name, Spec, Version},
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -23,6 +23,12 @@ pub(crate) struct Call {
     /// The hash of its `--swarm-key`, which the node must have, too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) swarm: Option<String>,
+    /// Who can read the registry that the action follows or publishes in, if the user has chosen that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) access: Option<Text<Access>>,
+    /// Whether the action fails unless another node hears of its change, if the user has chosen that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) must_spread: Option<bool>,
     /// How long to wait for other nodes.
     pub(crate) timeout: Duration,
 }

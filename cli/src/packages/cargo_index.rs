@@ -1,6 +1,7 @@
 //! The crates of the followed registries, as a sparse index for cargo.
 //!
-//! The index of a registry is at `/KEY/`, and that of one of its publishers at `/KEY/~NAME/`.
+//! The index of a registry is at `/KEY/`, and that of one of its publishers at `/KEY/~NAME/`. Unless the registry is public,
+//! each request needs the token of the home folder, because every user of the machine can connect.
 
 use std::{
     collections::BTreeSet,
@@ -18,12 +19,13 @@ use futures_util::future::join_all;
 use hyper::{
     Request, StatusCode,
     body::{Bytes, Incoming},
+    header::AUTHORIZATION,
     http::uri::Authority,
 };
 use percent_encoding::percent_decode_str;
 use septa_core::{PeerId, log};
 use septa_driver::{
-    content::ContentError,
+    content::{ContentError, ContentId},
     registry::{FullName, Name, Registry, Release, Spec},
 };
 use serde_json::json;
@@ -48,11 +50,16 @@ const MAX_READS: usize = 4;
 /// Maximum length of an index page, in bytes. Stops many small crates with long manifests from filling memory.
 const MAX_PAGE_LEN: usize = 32 << 20;
 
+const NEEDS_TOKEN: &str = "this registry is private; in cargo's settings, give it \
+    credential-provider = \"cargo:token-from-stdout septa key cargo\"";
+
 /// A status for cargo, and the text that it shows to the user.
 type Refusal = (StatusCode, String);
 
 struct Index {
     service: Arc<Service>,
+    /// The hash of the token, so that the time of a comparison tells nothing about it.
+    token: ContentId,
     reads: Semaphore,
     /// A permit for each byte of the downloads in memory.
     memory: Arc<Semaphore>,
@@ -80,29 +87,40 @@ impl AsRef<[u8]> for Download {
 
 /// Serves the index on `addr` until the server is dropped.
 pub(crate) async fn serve(addr: SocketAddr, service: Arc<Service>) -> io::Result<Server> {
-    let (reads, memory) = (Semaphore::new(MAX_READS), Arc::new(Semaphore::new(Crate::MAX_LEN as usize)));
-    let index = Arc::new(Index { service, reads, memory, left_out: Mutex::default() });
+    let token = service.home().cargo_token(service.node.runtime().seed());
+    let token = ContentId::of(token.map_err(|failure| io::Error::other(failure.to_string()))?.to_hex().as_bytes());
+    let reads = Semaphore::new(MAX_READS);
+    let memory = Arc::new(Semaphore::new(Crate::MAX_LEN as usize));
+    let index = Arc::new(Index { service, token, reads, memory, left_out: Mutex::default() });
     Server::bind(addr, CONNECTION_TIMEOUT, move |request| index.clone().answer(request)).await
 }
 
 impl Index {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Page {
+        let token = request.headers().get(AUTHORIZATION);
+        let has_token = token.is_some_and(|token| ContentId::of(token.as_bytes()) == self.token);
         let page = match local_host(&request) {
-            Some(host) => self.page(&host, request.uri().path()).await,
+            Some(host) => self.page(&host, request.uri().path(), has_token).await,
             None => Err((StatusCode::FORBIDDEN, USE_LOCAL_HOST.to_owned())),
         };
         // Cargo prints the text, which can quote a publisher's manifest.
         page.unwrap_or_else(|(status, text)| response(status, TEXT, escape::line(&text) + "\n"))
     }
 
-    async fn page(&self, host: &Authority, path: &str) -> Result<Page, Refusal> {
+    async fn page(&self, host: &Authority, path: &str, has_token: bool) -> Result<Page, Refusal> {
         let path = percent_decode_str(path).decode_utf8_lossy();
         let segments: Vec<_> = path.split('/').filter(|segment| !segment.is_empty()).collect();
         let (scope, rest) = self.scope(host, &segments)?;
+        let needs_token = !self.service.is_public(&scope.registry);
+        if needs_token && !has_token {
+            return Err((StatusCode::UNAUTHORIZED, NEEDS_TOKEN.to_owned()));
+        }
+
         match *rest {
             ["config.json"] => {
                 let base = segments[..segments.len() - 1].join("/");
-                Ok(response(StatusCode::OK, JSON, json!({ "dl": format!("http://{host}/{base}/crates") }).to_string()))
+                let config = json!({ "dl": format!("http://{host}/{base}/crates"), "auth-required": needs_token });
+                Ok(response(StatusCode::OK, JSON, config.to_string()))
             }
             ["crates", name, version, "download"] => {
                 let (releases, version) = (scope.releases(name), version.split('+').next().unwrap_or(version));

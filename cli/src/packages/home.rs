@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use septa_core::{Identity, SwarmKey, group::Key};
+use septa_core::{Identity, Seed, SwarmKey, group::Key};
 
 use crate::{failure::Failure, identity_file, key_file, output::warn, whole_file};
 
@@ -58,13 +58,24 @@ impl Home {
         identity_file::load_or_create(&self.0.join("identity.key"), cost)
     }
 
+    /// Returns the token for cargo's index, and creates it from `seed` if there is none.
+    pub(crate) fn cargo_token(&self, seed: Seed) -> Result<Key, Failure> {
+        let path = self.0.join("cargo.key");
+        self.create()?;
+        // The node and `septa key cargo` can get here at the same time, and saving never overwrites.
+        match key_file::save(&path, &Key::generate(seed)) {
+            Err(failure) if !path.exists() => Err(failure),
+            _ => key_file::load(&path),
+        }
+    }
+
     /// Returns the key of the closed group. It is remembered, or one forgotten flag would open the store to strangers.
     pub(super) fn group_key(&self, given: Option<&Key>) -> Result<Option<Key>, Failure> {
         let path = self.0.join("group.key");
         whole_file::remove_leftover(&path);
         let saved = path.symlink_metadata().is_ok().then(|| key_file::load(&path)).transpose();
         let Some(given) = given else {
-            let hint = "pass the team's key with --key-file, or move the file away to share packages with everyone";
+            let hint = "pass the team's key with --key-file, or move the file away to leave the team";
             return saved.map_err(|failure| failure.with_hint(hint));
         };
         let backup = match saved {

@@ -5,6 +5,7 @@ use std::{
     env,
     ffi::OsString,
     fmt::Display,
+    net::IpAddr,
     path::{Path, PathBuf},
 };
 
@@ -56,6 +57,12 @@ impl Layers {
             if names::find(name).is_some_and(Setting::has_addresses) {
                 given.values = given.values.iter().flat_map(split_list).collect();
             }
+        }
+        if layers.given.get("listen").is_some_and(|given| given.values.array_windows().any(is_host_and_port)) {
+            layers.reject(
+                "listen",
+                "the port would be open on every interface; join it to its host, as in 127.0.0.1:4001",
+            );
         }
         layers
     }
@@ -122,7 +129,11 @@ impl Layers {
             (Ok(rest), Some(home)) => home.join(rest),
             _ => base.join(path),
         };
-        self.each(name, |value, base| open(&resolve(value.as_ref(), base)).map_err(|why| why.to_string())).pop()
+        let open = |value: &OsString, base: &Path| {
+            check_literal(&value.to_string_lossy())?;
+            open(&resolve(value.as_ref(), base)).map_err(|why| why.to_string())
+        };
+        self.each(name, open).pop()
     }
 
     fn each<T>(&mut self, name: &str, parse: impl Fn(&OsString, &Path) -> Result<T, String>) -> Vec<T> {
@@ -145,6 +156,30 @@ impl Layers {
     pub(super) fn finish(self) -> Result<(), Failure> {
         if self.mistakes.is_empty() { Ok(()) } else { Err(Failure::settings(self.mistakes)) }
     }
+}
+
+/// Refuses a location that was written for a shell. Docker's `--env-file` and Kubernetes pass such a value on as it is.
+pub(super) fn check_literal(value: &str) -> Result<(), String> {
+    let advice = if value.starts_with(['"', '\'']) {
+        "remove the quotes"
+    } else if value.contains(" #") || value.contains("\t#") {
+        "put the comment on a line of its own"
+    } else if value.starts_with('$') || value.contains("${") || value.contains("$(") {
+        "write out the variable's value"
+    } else {
+        return Ok(());
+    };
+    // The name of a real folder can have `#` or `$`. One with a leading quote is left from an earlier mistake.
+    if !value.starts_with(['"', '\'']) && Path::new(value).exists() {
+        return Ok(());
+    }
+    Err(format!("the value would be taken literally; {advice}"))
+}
+
+/// Whether two items of a list are the halves of one address.
+fn is_host_and_port([host, port]: &[OsString; 2]) -> bool {
+    let is_host = |text: &str| text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    is_host(&host.to_string_lossy()) && port.to_string_lossy().parse::<u16>().is_ok()
 }
 
 /// Splits a value at commas. A list without items stays whole, so that it is reported.

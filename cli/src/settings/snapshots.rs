@@ -52,6 +52,7 @@ fn folder(path: &Path) -> Result<Store, Failure> {
 
 #[cfg(feature = "s3")]
 fn bucket(url: &str) -> Result<Store, String> {
+    super::layers::check_literal(url)?;
     septa_tokio::SnapshotBucket::from_env(url).map(Store::Bucket).map_err(|error| error.to_string())
 }
 

@@ -138,7 +138,8 @@ fn a_registry_is_followed(firewall: &Firewall) {
     let node = firewall.host(&["node", "--home", &owner, "--no-mdns"]);
     node.stdout.find("LISTENING");
 
-    let publish = firewall.host(&["publish", &file, "--version", "1.0.0", "--home", &owner, "--copies", "0"]);
+    let publish =
+        firewall.host(&["publish", &file, "--version", "1.0.0", "--home", &owner, "--copies", "0", "--public"]);
     let line = publish.stdout.find("septa follow ");
     let mut words: Vec<_> = line.split_whitespace().skip(1).collect();
     words.extend(["--home", &follower]);

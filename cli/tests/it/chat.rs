@@ -1,11 +1,13 @@
 //! `septa chat` with pipes, on loopback and without multicast.
 
+use std::io::{Read, pipe};
+
 use septa_tokio::{Mesh, Node};
 
 use crate::support::{
-    ClosedPort, DEADLINE, Folder,
+    ClosedPort, DEADLINE, Folder, Reader, Running,
     chat::{Chat, tag},
-    json_lines,
+    command, json_lines,
     relay::Relay,
 };
 
@@ -164,4 +166,25 @@ fn the_advice_of_a_chat_that_is_alone_fits_the_cause() {
     alice.stderr.find(" joined");
     assert_eq!(bob.end(), Some(0));
     alice.stderr.find("no one else is here; the others have left");
+}
+
+#[test]
+fn a_reader_that_begins_after_the_end_of_the_chat_gets_every_line() {
+    let (mut output, stdout) = pipe().unwrap();
+    let (stdin, input) = pipe().unwrap();
+    let (mut notices, stderr) = Reader::new();
+    let mut log =
+        Running::start(command(&["chat", "--listen", "127.0.0.1:0"]).stdin(stdin).stdout(stdout).stderr(stderr));
+    let mut writer = Chat::start(&[&notices.after("*   septa chat ")]);
+
+    for number in 0..300 {
+        writer.write(&format!("{number:02000}\n"));
+    }
+    assert_eq!(writer.end(), Some(0));
+    while !notices.line().contains(" left") {}
+    drop(input);
+
+    let mut lines = String::new();
+    output.read_to_string(&mut lines).unwrap();
+    assert_eq!((lines.lines().count(), log.wait().code()), (300, Some(0)));
 }

@@ -26,7 +26,7 @@ fn a_chat_and_a_transfer_meet_by_multicast_with_only_ipv6() {
     let folder = Folder::new("send-ipv6");
     std::fs::write(folder.file("a"), "text").unwrap();
     let sender = cable.septa("desk", &["send", &folder.file("a")]);
-    let code = sender.stdout.find("septa recv ").rsplit(' ').next().unwrap().to_owned();
+    let code = sender.stdout.find("septa recv").split_whitespace().nth(1).unwrap().to_owned();
     let mut receiver = cable.septa("laptop", &["recv", &code, "--search", "50", "--out", &folder.file("b")]);
     assert_eq!(receiver.end(), Some(0), "{}", receiver.stderr.rest());
 }

@@ -120,7 +120,7 @@ fn the_stored_fingerprints_reveal_another_key() {
     for name in ["export-1.bin", "snapshot-changes-1-6db5465c.tar.gz"] {
         let folder = Folder::for_sockets("fingerprints-1");
         let node = start_on_snapshots(&folder, name, &folder.key("key"));
-        node.after("was saved with another key");
+        node.after("was saved by a cluster with another key");
     }
 }
 
@@ -268,7 +268,8 @@ fn an_ssh_host_key_of_version_1_has_its_fingerprint() {
     fs::write(&guests, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINttaoiBNGLdT1h7RqQIFCp/1FUuGE6Cxh+CVu5Jo56v").unwrap();
 
     let key = sample("ssh-host-key-1.txt");
-    let chat = crate::support::chat::Chat::start(&["--ssh", "0", "--authorized-keys", &guests, "--host-key", &key]);
+    let chat =
+        crate::support::chat::Chat::start(&["--open", "--ssh", "0", "--authorized-keys", &guests, "--host-key", &key]);
     let line = chat.stderr.find("SSH listens on");
     assert!(line.ends_with("SHA256:jBbQlm0KXgagmpvek916MtCMc95fEEuNgQIyp9tkVwA"), "{line}");
 }

@@ -17,6 +17,8 @@ mod congestion;
 mod deploy;
 mod dht;
 mod ending;
+#[cfg(all(target_os = "linux", feature = "ssh"))]
+mod exposure;
 mod formats;
 mod go_libp2p;
 #[cfg(unix)]

@@ -87,7 +87,7 @@ fn the_first_line_of_send_works_in_another_home() {
     fs::write(folder.file("sent"), "hello").unwrap();
     let (mut sender, mut lines) = start("a", &["send", &folder.file("sent"), "--port-map"]);
 
-    let line = lines.after("  septa recv ");
+    let line = lines.after("  echo ").replace(" | septa recv", "");
     let received = folder.file("received");
     let mut args = vec!["recv", "--port-map", "--out", &received];
     args.extend(line.split(' '));

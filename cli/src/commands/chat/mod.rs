@@ -34,7 +34,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::relays;
 use crate::{
-    args::{self, ChatArgs, Relays},
+    args::{self, ChatArgs, Relays, address::Binding},
     context::{Context, FALLBACK},
     failure::Failure,
     own_sockets, port_map, signals,
@@ -64,13 +64,8 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
     let listeners = args.listen.iter().map(|listen| &listen.address);
     let websocket = crate::websocket::config(&args.websocket, listeners.clone())?;
     super::check_quic(context, args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
+    limit_audience(&mut args)?;
     let server = Server::bind(context, &args.ssh).await?;
-    if args.ssh.guests_only {
-        args.address.clear();
-        args.relays.relay.clear();
-        args.port_map.port_map = false;
-        args.no_mdns = true;
-    }
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let builder = args.port_map.configure(builder.transport_fallback(FALLBACK));
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
@@ -80,7 +75,7 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
     let listening = |address: Multiaddr| {
         context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     };
-    if !args.ssh.guests_only {
+    if !args.ssh.closes_room() {
         own_sockets::listen(&node, &args.listen).await?.into_iter().for_each(listening);
     }
     args.relays.reserve(&node).await?.into_iter().for_each(listening);
@@ -143,6 +138,25 @@ pub(crate) async fn run(context: &Context, mut args: ChatArgs) -> Result<(), Fai
     let _ = timeout(FAREWELL, room.announcer.publish(Presence::Bye)).await;
     mesh.shutdown().await;
     outcome
+}
+
+/// Turns off the ways into the room that the user has not asked for.
+fn limit_audience(args: &mut ChatArgs) -> Result<(), Failure> {
+    if args.ssh.closes_room() {
+        let has_peers = !args.address.is_empty() || !args.relays.relay.is_empty();
+        if (has_peers || !args.listen.is_empty() || args.port_map.port_map) && !args.ssh.guests_only {
+            let failure = Failure::usage("a guest list closes the room to other nodes");
+            return Err(failure.with_hint("add --open to let them in, or leave out the addresses and --port-map"));
+        }
+        args.address.clear();
+        args.relays.relay.clear();
+        args.port_map.port_map = false;
+    }
+
+    let is_loopback = |listen: &Binding| own_sockets::ip_of(&listen.address).is_some_and(|ip| ip.is_loopback());
+    let is_local = !args.listen.is_empty() && args.listen.iter().all(is_loopback);
+    args.no_mdns |= args.ssh.closes_room() || !args.address.is_empty() || is_local;
+    Ok(())
 }
 
 async fn each_tick(work: impl AsyncFn()) -> Infallible {

@@ -90,7 +90,7 @@ impl Network {
             names_ids: args.address.iter().any(|address| address.peer_id().is_some()),
             has_mdns: !args.no_mdns,
             has_guests: args.ssh.ssh.is_some(),
-            is_closed: args.ssh.guests_only,
+            is_closed: args.ssh.closes_room(),
             invited: RefCell::default(),
             alone_since: node.runtime().now().into(),
             explained: RefCell::default(),
@@ -112,7 +112,7 @@ impl Network {
         };
         format!(
             "the guest list restricts only SSH: anyone {who} can read and write in this room without a key; \
-             to close it, add --guests-only"
+             to close it, leave out --open"
         )
     }
 

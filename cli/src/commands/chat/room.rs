@@ -124,13 +124,17 @@ impl Room {
     pub(super) async fn listen(&self) {
         loop {
             tokio::select! {
-                Some(message) = self.presence.next() => self.hear_presence(&message),
-                line = self.lines.recv() => match line {
-                    Ok(message) => self.hear_line(message),
-                    Err(RecvError::Closed) => return,
-                    Err(lagged) => self.people().iter().for_each(|person| person.notice(lagged)),
-                },
+                           // Participants repeat their announcements, so a gap needs no report.
+                           Ok(message) = self.presence.recv() => self.hear_presence(&message),
+                           line = self.lines.recv() => match line {
+                               Ok(message) => self.hear_line(message),
+                               Err(RecvError::Closed) => return,
+                               Err(lagged @ RecvError::Lagged(count)) => {
+            for person in self.people() { person.notice(lagged); }
+            if let Outlet::Screen(screen) = &self.owner.outlet { screen.note_missed(count); }
             }
+                           },
+                       }
             // A flood must not keep the keyboard from being read.
             tokio::task::coop::consume_budget().await;
         }

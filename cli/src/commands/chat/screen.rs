@@ -51,10 +51,17 @@ impl Screen {
     /// Prints a message of a participant.
     pub(super) fn message(&self, line: &str, json: Value) {
         if !self.output.is_for_people() {
-            return self.output.print(line, json);
+            return self.output.data(line, json);
         }
         let rows = rows(line, columns());
         if self.has_editor() { self.draw(&(rows + "\n")) } else { self.output.note(rows) }
+    }
+
+    /// Makes the program fail at its end if a script has not got these messages. A person has seen the notice.
+    pub(super) fn note_missed(&self, count: u64) {
+        if !self.output.is_for_people() {
+            STDOUT.note_lost(count);
+        }
     }
 
     /// Prints a line of the program itself. As text, it stays out of a pipe, which gets only messages.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, mem};
 
 use indicatif::DecimalBytes;
 use septa_core::PeerId;
-use septa_driver::registry::Spec;
+use septa_driver::registry::{Access, Spec};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -12,6 +12,7 @@ use super::{ServiceClient, read};
 use crate::{
     args::{FollowArgs, SearchArgs},
     failure::Failure,
+    key_file,
     output::{Output, warn},
     packages::{Action, Event, Listed, Text},
     table,
@@ -43,6 +44,11 @@ struct Versioned {
 
 pub(super) async fn follow(link: &mut ServiceClient<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
     let Some(key) = args.key else { return list(link, output).await };
+    link.access = match args.read_key {
+        Some(file) => Some(Access::ReadKey(key_file::load_read_key(&file)?)),
+        None => args.public.then_some(Access::Public),
+    };
+
     let response = link.call(Action::Follow(key, args.address)).await?;
     let Followed { registry, key, name, packages, .. } = read(&response)?;
     let role = match name {

@@ -6,6 +6,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use septa_core::PeerId;
+use septa_driver::registry::Access;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -16,7 +17,7 @@ use crate::{
     control::{self, Outcome, Request, Server, Socket, Target},
     failure::Failure,
     output::warn,
-    packages::{Action, Call, Event, Events, Home, Options, Service},
+    packages::{Action, Call, Event, Events, Home, Options, Service, Text},
     settings, shell,
 };
 
@@ -43,6 +44,10 @@ pub(super) struct ServiceClient<'a> {
     context: &'a Context,
     options: Options,
     registry: Option<PeerId>,
+    /// See [`Call`].
+    pub(super) access: Option<Access>,
+    /// The option `--copies` of a change other than a publication.
+    pub(super) copies: Option<u8>,
     timeout: Duration,
     own: Option<(Arc<Service>, Server)>,
 }
@@ -52,7 +57,7 @@ impl<'a> ServiceClient<'a> {
     pub(super) fn new(context: &'a Context, args: &HomeArgs, registry: Option<PeerId>) -> Result<Self, Failure> {
         let (options, congestion) = settings::of_command(args.flags())?;
         context.set_congestion(congestion);
-        Ok(Self { context, options, registry, timeout: args.timeout, own: None })
+        Ok(Self { context, options, registry, access: None, copies: None, timeout: args.timeout, own: None })
     }
 
     pub(super) fn home(&self) -> &Home {
@@ -91,6 +96,8 @@ impl<'a> ServiceClient<'a> {
             registry: self.registry,
             group: self.options.group(),
             swarm: self.options.swarm(),
+            access: self.access.clone().map(Text),
+            must_spread: self.copies.map(|copies| copies > 0),
             timeout: self.timeout,
         }
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
-use septa_driver::registry::{Name, Package, Release, Spec, Version};
+use septa_driver::registry::{Access, Name, Package, Release, Spec, Version};
 
 use super::{ServiceClient, read};
 use crate::{
@@ -20,7 +20,9 @@ use crate::{
 };
 
 pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
-    let (is_dry, obeys_ignore_files) = (args.dry_run, !args.no_ignore);
+    let is_dry = args.dry_run;
+    let obeys_ignore_files = !args.no_ignore;
+    link.access = args.public.then_some(Access::Public);
     let mut publication = publication(args)?;
     let source = PathBuf::from(&publication.path);
     let selection = Selection::of(&source, obeys_ignore_files, link.home())?;
@@ -185,12 +187,14 @@ fn login_name() -> Option<Name> {
 }
 
 pub(super) async fn yank(link: &mut ServiceClient<'_>, args: YankArgs, output: Output) -> Result<(), Failure> {
+    link.copies = args.spread.copies;
     let (package, version) = args.release;
     output.result(format!("yanked {package}@{version}"), link.call(Action::Yank(Text(package), Text(version))).await?);
     Ok(())
 }
 
 pub(super) async fn owner(link: &mut ServiceClient<'_>, args: OwnerArgs, output: Output) -> Result<(), Failure> {
+    link.copies = args.spread.copies;
     // Additions come first, so that one command can hand a package over.
     let added = args.add.into_iter().map(|name| (Text(name), true));
     let changes = added.chain(args.remove.into_iter().map(|name| (Text(name), false))).collect();
@@ -202,14 +206,16 @@ pub(super) async fn owner(link: &mut ServiceClient<'_>, args: OwnerArgs, output:
 
 pub(super) async fn admit(
     link: &mut ServiceClient<'_>,
-    AdmitArgs { name, key }: AdmitArgs,
+    AdmitArgs { name, key, spread }: AdmitArgs,
     output: Output,
 ) -> Result<(), Failure> {
+    link.copies = spread.copies;
     output.result(format!("admitted {key} as {name}"), link.call(Action::Admit(Text(name), key)).await?);
     Ok(())
 }
 
 pub(super) async fn remove(link: &mut ServiceClient<'_>, args: RemoveArgs, output: Output) -> Result<(), Failure> {
+    link.copies = args.spread.copies;
     let action = if args.stolen { Action::RemoveStolen } else { Action::Remove };
     output.result(format!("removed {}", args.key), link.call(action(args.key)).await?);
     Ok(())

@@ -37,7 +37,7 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
 
 pub(super) fn not_found(code: &Code, why: &str) -> Failure {
     let key = shell::swarm_key_option();
-    let hint = format!("type the address that septa send has printed, too: septa recv {code} HOST:PORT{key}");
+    let hint = format!("type the address that septa send has printed, too: echo {code} | septa recv HOST:PORT{key}");
     Failure::new(format_args!("no sender was found: {why}"), hint).with_code(("unreachable", true))
 }
 

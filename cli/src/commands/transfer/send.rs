@@ -56,11 +56,13 @@ pub(crate) async fn run(
     let name = sending.offer().name;
     let addresses = lines(if relayed.is_empty() { all_addresses(&node).await } else { relayed.clone() });
     let key = crate::shell::swarm_key_option();
+    // Other users of a machine can read the arguments of a program, but `echo` is a part of the shell.
+    let command = format!("echo {code} | septa recv");
     let mut text = format!("To receive {name}, type on the other machine:\n\n");
     if !network.no_mdns && relayed.is_empty() && mapped.is_empty() {
-        text += &format!("  septa recv {code}{key}\n\nIf that finds no sender:\n\n");
+        text += &format!("  {command}{key}\n\nIf that finds no sender:\n\n");
     }
-    text.extend(addresses.iter().map(|address| format!("  septa recv {code} {address}{key}\n")));
+    text.extend(addresses.iter().map(|address| format!("  {command} {address}{key}\n")));
     context
         .output
         .result(text, json!({ "event": "offered", "code": code.to_string(), "name": name, "addresses": addresses }));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use septa_core::{Multiaddr, PeerId};
-use septa_driver::registry::Registry;
+use septa_driver::registry::{Access, Notice, Registry};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
@@ -23,12 +23,36 @@ const INTRODUCTION: Duration = Duration::from_millis(500);
 
 impl Service {
     /// Follows a registry from now on, if it does not already, and remembers further addresses for it.
-    pub(super) async fn follow(&self, key: PeerId, addresses: &[Multiaddr]) -> Result<Registry, Failure> {
+    ///
+    /// With `access`, that changes too.
+    pub(super) async fn follow(
+        &self,
+        key: PeerId,
+        addresses: &[Multiaddr],
+        access: Option<&Access>,
+    ) -> Result<Registry, Failure> {
+        if access.is_some() && self.options.key.is_some() {
+            let what = "this home folder belongs to a closed team, whose key decides who can read its registries";
+            return Err(Failure::new(what, "choose another --home"));
+        }
+
         let mut state = self.state.lock().await;
-        let mirrors = self.options.mirror && !self.options.is_temporary;
+        if let (Ok(registry), Some(access)) = (self.registry(key), access)
+            && registry.access().encode() != access.encode()
+        {
+            self.registries.send_modify(|all| _ = all.remove(&key));
+            registry.shutdown().await;
+        }
         let registry = match self.registry(key) {
             Ok(registry) => registry,
-            Err(_) => Registry::builder(&self.node, &self.files, key).mirror(mirrors).follow().await?,
+            Err(_) => {
+                let mirrors = self.options.mirror && !self.options.is_temporary;
+                let mut builder = Registry::builder(&self.node, &self.files, key).mirror(mirrors);
+                if let Some(access) = access {
+                    builder = builder.access(access.clone());
+                }
+                builder.follow().await?
+            }
         };
         state.change(&self.options.home, |state| {
             let known = state.registries.entry(key).or_default();
@@ -47,7 +71,13 @@ impl Service {
             let registry = registry.clone();
             tokio::spawn(async move {
                 while let Some(notice) = registry.next_notice().await {
-                    warn(notice);
+                    match notice {
+                        Notice::NowPrivate => warn(format_args!(
+                            "your registry now needs a read key; give your team the line that septa follow prints, \
+                             or let anybody read it with septa follow {key} --public"
+                        )),
+                        notice => warn(notice),
+                    }
                 }
             });
         }
@@ -67,7 +97,8 @@ impl Service {
     }
 
     /// Returns the command with which others follow a registry.
-    pub(super) async fn invitation(&self, key: PeerId) -> String {
+    pub(super) async fn invitation(&self, registry: &Registry) -> String {
+        let key = registry.owner();
         let mut line = format!("septa follow {key}");
         for address in self.all_addresses(key).await {
             // A shell would take the brackets of an IPv6 address for a pattern.
@@ -77,7 +108,14 @@ impl Service {
         if self.options.swarm_key.is_some() {
             line += " --swarm-key FILE";
         }
-        line + if self.options.key.is_some() { " --key-file FILE" } else { "" }
+        if self.options.key.is_some() {
+            line += " --key-file FILE";
+        }
+        match registry.access() {
+            Access::Public => line,
+            // Other users of a machine can read the arguments of a program, but `echo` is a part of the shell.
+            read_key => format!("echo {read_key} | {line} --read-key -"),
+        }
     }
 
     async fn describe(&self, registry: &Registry) -> Value {
@@ -86,7 +124,7 @@ impl Service {
         });
         let key = registry.key();
         let is_removed = registry.inspect(|catalogue| catalogue.is_removed(&key));
-        let invitation = self.invitation(registry.owner()).await;
+        let invitation = self.invitation(registry).await;
         json!({
             "registry": registry.owner(),
             "key": key,
@@ -104,7 +142,7 @@ impl Service {
 impl Job<'_> {
     pub(super) async fn follow(&self, key: PeerId, addresses: &[Multiaddr]) -> Result<Value, Failure> {
         let (service, limit) = (self.service, self.call.timeout);
-        let registry = service.follow(key, addresses).await?;
+        let registry = service.follow(key, addresses, self.access()).await?;
         // The owner needs no other node, and may have typed its own address.
         if key == registry.key() {
             self.catch_up(&registry).await;

@@ -52,7 +52,7 @@ impl Job<'_> {
         }
         let mut known = self.service.given_addresses(key).await;
         known.extend(Vec::from_iter(addresses.iter().filter(|address| !known.contains(address)).cloned()));
-        let registry = self.service.follow(key, &known).await?;
+        let registry = self.service.follow(key, &known, None).await?;
         if catches_up {
             self.catch_up(&registry).await;
         }

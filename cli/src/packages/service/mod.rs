@@ -19,7 +19,7 @@ use septa_driver::{
     Node,
     content::{Content, ContentError},
     mesh::Mesh,
-    registry::{PublishError, Registry, RegistryError},
+    registry::{Access, PublishError, Registry, RegistryError},
     storage::StorageError,
 };
 use serde_json::Value;
@@ -111,19 +111,33 @@ impl Service {
         self.successor.notified().await;
     }
 
+    /// Whether any peer can read a registry that this node follows.
+    pub(super) fn is_public(&self, registry: &Registry) -> bool {
+        self.options.key.is_none() && self.options.swarm_key.is_none() && matches!(registry.access(), Access::Public)
+    }
+
+    pub(super) fn home(&self) -> &super::Home {
+        &self.options.home
+    }
+
     fn followed(&self) -> Vec<Registry> {
         self.registries.borrow().values().cloned().collect()
     }
 
     pub(super) fn registry(&self, key: PeerId) -> Result<Registry, Failure> {
         self.registries.borrow().get(&key).cloned().ok_or_else(|| {
-            let hint = format!("run septa follow {key} ADDRESS, with the address of one of its nodes");
+            let hint =
+                format!("run septa follow {key} ADDRESS, or for a private registry the line that its members see");
             Failure::new(format_args!("the registry {key} is not followed"), hint)
         })
     }
 }
 
 impl Job<'_> {
+    fn access(&self) -> Option<&Access> {
+        self.call.access.as_ref().map(|access| &access.0)
+    }
+
     /// The registries that the call is about; at least one.
     fn registries(&self) -> Result<Vec<Registry>, Failure> {
         match (self.call.registry, self.service.followed()) {

@@ -17,6 +17,8 @@ use crate::{
 
 /// Time that `publish` without `--copies` waits for a mirror to take further bytes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
+/// Replaces that time if the node ends with the command, which then fails without a copy.
+const NEEDED_MIRROR_TIMEOUT: Duration = Duration::from_secs(5);
 const NOT_OWNER: (&str, bool) = ("not_owner", false);
 const MIRROR_HINT: &str = "run septa node --mirror on a follower that stays on";
 
@@ -25,7 +27,15 @@ impl Job<'_> {
         self.check_key()?;
         let (service, path) = (self.service, Path::new(&publication.path));
         service.options.home.keep_private(path)?;
-        let registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
+        let mut registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
+        if self.access().is_some() && registry.owner() != service.node.peer_id() {
+            return Err(
+                Failure::new("only its owner can make a registry public", "leave out --public").with_code(NOT_OWNER)
+            );
+        } else if self.access().is_some() {
+            registry = self.own_registry().await?;
+        }
+
         let package = package(self, &registry, publication)?;
         if let Some(name) = new_name(&registry, publication)? {
             registry.admit(name.clone(), registry.key()).await?;
@@ -43,7 +53,7 @@ impl Job<'_> {
         }
         crates::describe_earlier(&registry, &service.files).await;
         let copies = self.spread(&registry, &release, publication.copies).await?;
-        let invitation = service.invitation(registry.owner()).await;
+        let invitation = service.invitation(&registry).await;
         Ok(json!({ "release": listed(&registry, &release), "copies": copies, "follow": invitation }))
     }
 
@@ -82,18 +92,24 @@ impl Job<'_> {
             });
         }
         if wanted == Some(0) {
-            self.announce(registry).await;
+            self.announce(registry, false).await?;
             return Ok(0);
         }
 
+        let is_temporary = self.service.options.is_temporary;
+        let stall_timeout = if is_temporary { NEEDED_MIRROR_TIMEOUT.min(limit) } else { MIRROR_TIMEOUT };
         let is_announced = self.while_followed(registry, registry.announced()).await;
-        if is_announced && self.is_copied(registry, release, 1, MIRROR_TIMEOUT).await {
+        if is_announced && self.is_copied(registry, release, 1, stall_timeout).await {
             return Ok(1);
         }
-        let when = if self.service.options.is_temporary { "septa node runs here" } else { "it is awake" };
-        self.events
-            .warn(format!("only this machine has {release}, and serves it only while {when}; {MIRROR_HINT}"))
-            .await;
+        if is_temporary {
+            let what = format!("{release} is published, but nobody can fetch it, because no running node has a copy");
+            let hint =
+                format!("run septa node here, or {MIRROR_HINT} and repeat this command; --copies 0 accepts this");
+            return Err(Failure::new(what, hint));
+        }
+        let what = format!("only this machine has {release}, and serves it only while it is awake");
+        self.events.warn(format!("{what}; {MIRROR_HINT}")).await;
         Ok(0)
     }
 
@@ -152,7 +168,7 @@ impl Job<'_> {
         if let Some(warning) = before.broken_dependents(&Snapshot::of(&registry)) {
             self.events.warn(warning).await;
         }
-        Ok(self.announce(&registry).await)
+        self.announce_change(&registry).await
     }
 
     pub(super) async fn admit(&self, name: &Name, key: PeerId) -> Result<Value, Failure> {
@@ -170,7 +186,7 @@ impl Job<'_> {
                 .warn(format!("{name} has several keys now; each can publish and yank the packages of {name}"))
                 .await;
         }
-        Ok(self.announce(&registry).await)
+        self.announce_change(&registry).await
     }
 
     /// Adds the advice that depends on this node's name.
@@ -190,12 +206,20 @@ impl Job<'_> {
         format!("{who}run: septa owner {package} --add {own}{}", self.option_for(registry))
     }
 
-    pub(super) async fn announce(&self, registry: &Registry) -> Value {
+    /// Tells the followers of a change. By default, one must hear of it if the node ends with the command.
+    pub(super) async fn announce_change(&self, registry: &Registry) -> Result<Value, Failure> {
+        self.announce(registry, self.call.must_spread.unwrap_or(self.service.options.is_temporary)).await
+    }
+
+    async fn announce(&self, registry: &Registry, must_spread: bool) -> Result<Value, Failure> {
         let is_announced = self.while_followed(registry, registry.announced()).await;
-        if !is_announced && self.service.options.is_temporary {
+        if !is_announced && must_spread {
+            let what = "the change is saved in the home folder, but no other node has heard of it";
+            return Err(Failure::new(what, "run septa node until one connects; --copies 0 accepts this"));
+        } else if !is_announced && self.service.options.is_temporary {
             self.events.warn("no other node has heard of this yet; run septa node until one connects".to_owned()).await;
         }
-        json!({ "registry": registry.owner(), "announced": is_announced })
+        Ok(json!({ "registry": registry.owner(), "announced": is_announced }))
     }
 
     pub(super) fn ensure_owner(&self) -> Result<(), Failure> {
@@ -206,7 +230,7 @@ impl Job<'_> {
 
     /// Returns the registry of this node's key, and creates it if necessary.
     pub(super) async fn own_registry(&self) -> Result<Registry, Failure> {
-        let registry = self.service.follow(self.service.node.peer_id(), &[]).await?;
+        let registry = self.service.follow(self.service.node.peer_id(), &[], self.access()).await?;
         self.catch_up(&registry).await;
         Ok(registry)
     }

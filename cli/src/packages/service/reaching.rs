@@ -13,7 +13,10 @@ use futures_util::{
     stream::FuturesUnordered,
 };
 use septa_core::{PeerId, progress::Progress};
-use septa_driver::{Node, registry::Registry};
+use septa_driver::{
+    Node,
+    registry::{Access, Registry},
+};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Job, Service};
@@ -79,7 +82,11 @@ impl Service {
             let causes = match timeout(search_timeout, self.dial(registry)).await {
                 Ok(Ok(())) => {
                     sleep(search_timeout).await;
-                    return "the nodes that answer do not follow it, or differ in their --key-file".to_owned();
+                    let differs = match registry.access() {
+                        Access::Public => "need its --read-key",
+                        Access::ReadKey(_) => "have another read key or are --public",
+                    };
+                    return format!("the nodes that answer do not follow it, {differs}, or differ in their --key-file");
                 }
                 Ok(Err(causes)) => causes,
                 Err(_) => return "no address answers".to_owned(),

@@ -37,7 +37,7 @@ impl Job<'_> {
         // The changes before a refused one have been made.
         self.report_releases(registry, &before).await;
         outcome?;
-        Ok(self.announce(registry).await)
+        self.announce_change(registry).await
     }
 
     async fn set_owners(
@@ -89,6 +89,6 @@ impl Job<'_> {
             let hint = format!("if a thief made them, run septa remove {key} --stolen");
             self.events.warn(format!("the key's yanks of {} stay; {hint}", named(kept.iter()))).await;
         }
-        Ok(self.announce(&registry).await)
+        self.announce_change(&registry).await
     }
 }

@@ -15,7 +15,7 @@ use septa_core::{
 };
 use septa_driver::{
     Node,
-    content::{Content, ContentBuilder, ContentId},
+    content::{Content, ContentBuilder, ContentError, ContentId},
     dht::Mode,
     mesh::{Mesh, exchange},
 };
@@ -122,7 +122,13 @@ impl Service {
         if let Some(group) = options.closed_group()? {
             (mesh, files) = (mesh.group(group.clone()), files.group(group));
         }
-        let files = files.open().await.map_err(content_failure)?;
+        let files = files.open().await.map_err(|error| match error {
+            ContentError::ClosedStore(marker) => Failure::new(
+                "the packages of this home folder belong to a closed team, whose key is missing",
+                format!("pass it with --key-file, or delete {} to leave the team", marker.display()),
+            ),
+            error => content_failure(error),
+        })?;
         if let Some(mut dht) = options.dht.clone() {
             // A server that leaves at once would only be a dead entry in the tables of others.
             if options.is_temporary {
@@ -143,7 +149,7 @@ impl Service {
             files,
         });
         for key in state.registries.into_keys() {
-            drop(service.follow(key, &[]).await?);
+            drop(service.follow(key, &[], None).await?);
         }
         tokio::spawn(Self::keep_dialing(Arc::downgrade(&service)));
         Ok(service)

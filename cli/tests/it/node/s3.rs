@@ -48,6 +48,7 @@ impl Bucket {
         bucket.request("bucket", &["--request", "PUT"]);
         // The volumes are the last part to start.
         bucket.request("bucket/other.snapshot", &["--request", "PUT", "--data", "outside of the prefix"]);
+        bucket.request("bucket/shop/.keep", &["--request", "PUT", "--data", ""]);
         bucket
     }
 
@@ -107,7 +108,10 @@ impl Store for Bucket {
     fn objects(&self) -> BTreeMap<String, Vec<u8>> {
         let listing = String::from_utf8(self.request("bucket", &[])).unwrap();
         let names = listing.split("<Key>shop/").skip(1).map(|rest| rest.split_once('<').unwrap().0);
-        names.map(|name| (name.to_owned(), self.request(&format!("bucket/shop/{name}"), &[]))).collect()
+        names
+            .filter(|name| *name != ".keep")
+            .map(|name| (name.to_owned(), self.request(&format!("bucket/shop/{name}"), &[])))
+            .collect()
     }
 
     fn put(&self, name: &str, content: &[u8]) {
@@ -142,7 +146,7 @@ fn wrong_keys_or_a_wrong_bucket_keep_a_node_from_being_ready() {
         ("AWS_SECRET_ACCESS_KEY", "wrong-secret", "SignatureDoesNotMatch"),
         ("SEPTA_SNAPSHOTS", "s3://missing/shop", "NoSuchBucket"),
         // SeaweedFS turns the backslash of a put into a slash.
-        ("SEPTA_SNAPSHOTS", r"s3://bucket/two\parts", "does not list what it has taken"),
+        ("SEPTA_SNAPSHOTS", "s3://bucket/shpo", "has no object; check the prefix"),
     ] {
         let mut node = fleet.spawn(0, bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).env(variable, value));
         assert_held_back(&node, words);
@@ -263,5 +267,5 @@ fn a_web_server_that_answers_everything_with_a_page_is_no_store() {
     });
     let node = fleet.spawn(0, &mut command);
     node.after("403 Forbidden");
-    assert_held_back(&node, "does not list what it has taken");
+    assert_held_back(&node, "has no object");
 }

@@ -151,3 +151,21 @@ fn the_file_is_read_as_people_save_it() {
         assert_fails(refused(&mut command(&["node", "--config", &save(&folder, content)])), 2, words);
     }
 }
+
+#[test]
+fn a_value_that_was_written_for_a_shell_is_refused() {
+    let folder = Folder::for_sockets("literal");
+    for (name, value, advice) in [
+        ("SEPTA_HOME", "\"/data\"", "remove the quotes"),
+        ("SEPTA_HOME", "'data'", "remove the quotes"),
+        ("SEPTA_HOME", "data # the volume", "a line of its own"),
+        ("SEPTA_HOME", "$HOME/data", "write out"),
+        ("SEPTA_SOCKET", "/run/${NAME}.sock", "write out"),
+        ("SEPTA_LISTEN", "127.0.0.1,4001", "join it to its host"),
+    ] {
+        let output = refused(command(&["node"]).env(name, value).current_dir(folder.file("")));
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && error.contains(advice), "{value}: {output:?}");
+        assert_eq!(std::fs::read_dir(folder.file("")).unwrap().count(), 0);
+    }
+}

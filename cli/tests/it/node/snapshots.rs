@@ -102,7 +102,7 @@ pub(super) fn bad_store(fleet: &Fleet, store: &mut impl Store) {
 
     println!("without its store, a running node fails to flush, and a new one waits");
     store.set_reachable(false);
-    node.ask(&["state", "set", "unsaved", "v"]);
+    node.ask(&["state", "set", "unsaved", "v", "--no-flush"]);
     assert_fails(node.run(&["state", "flush", "--timeout", "1m"]), 1, "cannot be loaded or saved");
     drop(node);
     let mut node = start_alone(store, "shop");
@@ -118,7 +118,7 @@ struct Directory(PathBuf);
 
 impl Directory {
     fn new(fleet: &Fleet) -> Self {
-        fs::create_dir(fleet.folder.file("volume")).unwrap();
+        fs::create_dir_all(fleet.folder.file("volume/snapshots")).unwrap();
         Self(fleet.folder.file("volume/snapshots").into())
     }
 }
@@ -171,7 +171,7 @@ fn a_directory_that_vanishes_is_not_created_again() {
     node.ask(&["state", "set", "k", "v"]);
     let away = fleet.folder.file("away");
     fs::rename(&store.0, &away).unwrap();
-    assert_fails(node.run(&["state", "flush"]), 1, "mount its volume");
+    assert_fails(node.run(&["state", "flush"]), 1, "its volume is mounted");
     assert!(!store.0.exists());
     fs::rename(&away, &store.0).unwrap();
     node.ask(&["state", "flush"]);
@@ -216,6 +216,8 @@ fn a_store_without_the_state_never_looks_like_a_first_start() {
     let first = start(&fleet, &store, 0, &[]);
     first.ask(&["state", "set", "k", "v"]);
     let mistyped = Directory(fleet.folder.file("volume/snapshost").into());
+    assert_held_back(&start(&fleet, &mistyped, 1, &[]), "create the directory");
+    fs::create_dir(&mistyped.0).unwrap();
     assert_held_back(&start(&fleet, &mistyped, 1, &["--require-snapshot"]), "the store has no state");
     start(&fleet, &mistyped, 1, &[]).after("this member's store had none");
 }
@@ -226,23 +228,16 @@ fn another_key_is_told_and_the_advice_for_an_earlier_key_works() {
     let (store, other_key) = (Directory::new(&fleet), fleet.folder.key("other-key"));
     let mut first = start(&fleet, &store, 0, &[]);
     first.ask(&["state", "set", "a", "v"]);
-    first.ask(&["state", "flush"]);
     let start_other = |args: &[&str]| {
         fleet.spawn(
             1,
             store.configure(&mut fleet.command(&[PROGRAM], 1, &[])).args(["--key-file", &other_key]).args(args),
         )
     };
-    assert_held_back(&start_other(&["--require-snapshot"]), "another key");
-    let mut other = start_other(&[]);
-    assert!(other.ask(&["ready"])["problems"][0].as_str().unwrap().contains("saved with another key"));
-    other.ask(&["state", "set", "b", "v"]);
-    other.stop();
-    first.ask(&["state", "flush"]);
-    assert!(first.after("was saved by a cluster with another key").contains("--second-key-file"));
-    assert_state(&first, &["a"]);
+    assert_held_back(&start_other(&[]), "--second-key-file");
     first.stop();
-    assert_state(&start(&fleet, &store, 0, &["--second-key-file", &other_key]), &["a", "b"]);
+    assert_held_back(&start_other(&[]), "another key");
+    assert_state(&start_other(&["--second-key-file", &fleet.folder.file("key")]), &["a"]);
 }
 
 #[test]
@@ -366,4 +361,24 @@ fn the_last_member_keeps_a_deletion_that_it_cannot_save() {
     let node = fleet.join(0, &[], &[]);
     node.ask(&["state", "del", "token"]);
     assert_fails(node.run(&["leave"]), 1, "this is the last member");
+}
+
+#[test]
+fn a_store_must_exist_and_has_each_write_when_its_command_returns() {
+    let fleet = Fleet::new("durable-write", 1);
+    let folder = crate::support::Folder::new("durable-store");
+    let store = folder.file("store");
+    let start = || fleet.spawn(0, fleet.command(&[PROGRAM], 0, &[0]).args(["--snapshots", &store]));
+
+    let node = start();
+    assert_held_back(&node, "create the directory");
+    assert!(!Path::new(&store).exists());
+    fs::create_dir(&store).unwrap();
+    node.after("READY");
+
+    node.ask(&["state", "set", "kept", "v"]);
+    node.ask(&["state", "set", "deleted", "v"]);
+    node.ask(&["state", "del", "deleted"]);
+    drop(node);
+    assert_state(&start(), &["kept"]);
 }

@@ -160,7 +160,7 @@ fn advice_keeps_the_home_folder() {
 fn a_fresh_clone_needs_only_get_and_hears_of_a_yank() {
     let [alice, bob, carol] = ["alice", "bob", "carol"].map(Person::new);
     let origin = alice.node("");
-    let key = alice.publish("tool@1.0.0", "--copies 0")["release"]["registry"].clone();
+    let key = alice.publish("tool@1.0.0", "--copies 0 --public")["release"]["registry"].clone();
     alice.ok("get tool");
     bob.write("septa.lock", alice.read("septa.lock"));
     bob.warns("get", "following the registry in septa.lock");
@@ -179,6 +179,20 @@ fn a_fresh_clone_needs_only_get_and_hears_of_a_yank() {
     assert!(unknown.starts_with(&mirror));
     carol.obeys(&mirror.replace("ADDRESS", &bob.address));
     assert_eq!(carol.list("get"), ["alice/tool@1.0.0"]);
+}
+
+#[test]
+fn a_fresh_clone_gets_only_its_locked_releases_of_a_private_registry() {
+    let [alice, bob] = ["alice", "bob"].map(Person::new);
+    let _origin = alice.node("");
+    alice.publish("tool@1.0.0", "--copies 0");
+    alice.ok("get tool");
+    alice.publish("secret@1.0.0", "--copies 0");
+
+    bob.write("septa.lock", alice.read("septa.lock"));
+    bob.warns("get", "need its --read-key");
+    assert_eq!(bob.read(&format!("{TOOL}/data")), "tool@1.0.0");
+    bob.fails("get secret", "need its --read-key");
 }
 
 #[test]

@@ -23,10 +23,15 @@ use crate::{
 /// Runs cargo in a folder. It knows only the registry `team`, at `index`.
 fn cargo(person: &Person, index: &str, folder: &str, line: &str) -> Output {
     let config = format!("registries.team.index = 'sparse+http://{index}/'\nnet.retry = 0\nhttp.proxy = ''");
-    person.write("cargo/config.toml", config);
+    let provider = ["cargo:token-from-stdout", &person.program, "key", "cargo", "--home", &home(person)];
+    person.write("cargo/config.toml", format!("{config}\nregistries.team.credential-provider = {provider:?}"));
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(line.split(' ')).current_dir(person.path(folder)).env("CARGO_HOME", person.path("cargo"));
     refused(cargo.env("CARGO_TARGET_DIR", person.path("target")).env_remove("CARGO_NET_OFFLINE"))
+}
+
+fn home(person: &Person) -> String {
+    person.path(".septa").display().to_string()
 }
 
 #[track_caller]
@@ -63,9 +68,12 @@ fn node(person: &Person) -> (Background, String) {
 }
 
 /// Returns the whole response, with its head.
-fn get(address: &str, host: &str, path: &str) -> String {
-    let (mut socket, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
-    write!(socket, "GET /{path} HTTP/1.1\r\nhost: {host}\r\n\r\n").unwrap();
+fn get(person: &Person, address: &str, host: &str, path: &str) -> String {
+    let token = person.ok("key cargo");
+    let mut socket = TcpStream::connect(address).unwrap();
+    write!(socket, "GET /{path} HTTP/1.1\r\nhost: {host}\r\nauthorization: {}\r\n\r\n", text(&token["token"])).unwrap();
+
+    let mut answer = String::new();
     socket.read_to_string(&mut answer).unwrap();
     answer
 }
@@ -74,6 +82,8 @@ fn get(address: &str, host: &str, path: &str) -> String {
 fn cargo_adds_and_builds_a_crate_of_the_team() {
     let [alice, bob] = ["alice", "bob"].map(Person::new);
     let (origin, (_node, address)) = (alice.node(""), node(&bob));
+    // Alice's cargo uses Bob's index, too.
+    std::fs::copy(bob.path(".septa/cargo.key"), alice.path(".septa/cargo.key")).unwrap();
     let first = publish(&alice, &address, "Team_Json@1.4.2", "[features]\nfast = []", "cfg!(feature = \"fast\")");
     assert_eq!(first["release"]["description"], "For the team");
     bob.follow(&first);
@@ -156,11 +166,11 @@ fn crates_of_version_1_are_served_and_get_their_lines() {
     unpack("crates-1.tar.gz", alice.path(""));
     let (origin, address) = node(&alice);
     let registry = &alice.ok("follow")["registries"][0];
-    let page = |address: &str| {
-        let page = get(address, address, &format!("{}/ut/il/util", text(&registry["registry"])));
+    let page = |person: &Person, address: &str| {
+        let page = get(person, address, address, &format!("{}/ut/il/util", text(&registry["registry"])));
         page.split_once("\r\n\r\n").unwrap().1.to_owned()
     };
-    let expected = page(&address);
+    let expected = page(&alice, &address);
     assert!(json_lines(&expected).iter().map(|line| &line["vers"]).eq(["1.0.0"]), "{expected}");
     let path = format!(".septa/store/registries/{0}/{0}.index", text(&registry["registry"]));
     let len = alice.path(&path).metadata().unwrap().len();
@@ -169,7 +179,7 @@ fn crates_of_version_1_are_served_and_get_their_lines() {
     eventually("the line", || carol.path(&path).metadata().ok().filter(|new| new.len() > len).map(drop).ok_or(len));
     drop(origin);
     dave.follow(&carol.ok("follow")["registries"][0]);
-    assert_eq!(page(&node(&dave).1), expected);
+    assert_eq!(page(&dave, &node(&dave).1), expected);
 }
 
 /// The home folder of a follower that has no content, and whose publishers are away. Bob has handed `report` over.
@@ -184,7 +194,7 @@ fn the_owners_and_the_lines_of_crates_in_a_registry_of_f49c62b8_are_read() {
     assert_eq!(carol.list("versions report"), ["alice/report@0.2.0", "bob/report@0.1.0"]);
 
     let (_node, address) = node(&carol);
-    let page = get(&address, &address, &format!("{REGISTRY}/ut/il/util"));
+    let page = get(&carol, &address, &address, &format!("{REGISTRY}/ut/il/util"));
     let line: Value = page.split_once("\r\n\r\n").unwrap().1.parse().unwrap();
     assert_eq!(line["vers"], "1.0.0+zlib");
     assert_eq!(line["features"], json!({ "fast": [] }));
@@ -245,16 +255,21 @@ fn a_publishers_text_stays_text_in_an_error() {
     alice.write("tool", archive.into_inner().unwrap().finish().unwrap());
     let key = alice.ok("publish tool --version 1.0.0 --words crate")["release"]["registry"].clone();
     let (_node, address) = node(&alice);
-    let page = get(&address, &address, &format!("{}/to/ol/tool", text(&key)));
+    let page = get(&alice, &address, &address, &format!("{}/to/ol/tool", text(&key)));
     assert!(page.contains("[2J") && !page.contains('\x1b'), "{page:?}");
 }
 
 #[test]
-fn a_web_page_cannot_read_the_index() {
+fn neither_a_web_page_nor_another_user_can_read_the_index() {
     let alice = Person::new("alice");
     let (_node, address) = node(&alice);
     let path = format!("{}/config.json", text(&alice.publish("tool@1.0.0", "--copies 0")["release"]["registry"]));
     for (host, status) in [("localhost:1", "200"), ("[::1]", "200"), ("127.0.0.1.example.com", "403"), ("", "403")] {
-        assert_eq!(&get(&address, host, &path)[9..12], status, "{host}");
+        assert_eq!(&get(&alice, &address, host, &path)[9..12], status, "{host}");
     }
+
+    let other_user = Person::new("other");
+    assert_eq!(&get(&other_user, &address, "localhost", &path)[9..12], "401");
+    alice.publish("tool@1.0.0", "--copies 0 --public");
+    assert_eq!(&get(&other_user, &address, "localhost", &path)[9..12], "200");
 }

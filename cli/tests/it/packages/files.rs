@@ -158,7 +158,7 @@ fn a_home_folder_of_6db5465c_opens_whole() {
     assert!(bob.read(".septa/book").contains(OWNER) && !bob.path(".septa/book.corrupt-1").exists());
 
     bob.write("guests", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINttaoiBNGLdT1h7RqQIFCp/1FUuGE6Cxh+CVu5Jo56v");
-    let chat = bob.spawn(bob.command("chat --no-mdns --listen 127.0.0.1:0 --ssh 127.0.0.1:0 --authorized-keys guests"));
+    let chat = bob.spawn(bob.command("chat --ssh 127.0.0.1:0 --authorized-keys guests"));
     chat.wait_for("SHA256:S5x14BCCiEQrBCxhJ4cTY6o1vwSerEFuCfo0qltR+ME");
 }
 
@@ -203,7 +203,7 @@ fn the_advice_for_a_damaged_file_of_the_home_folder_works() {
         ("book", "{\"version\":", 1 << 30, "loses only the learned addresses"),
         ("identity.key", "noise", 5, "must be admitted again"),
         ("identity.key", "", 1 << 20, "must be admitted again"),
-        ("group.key", "noise", 5, "share packages with everyone"),
+        ("group.key", "noise", 5, "leave the team"),
         ("state.json", "", 1 << 20, "run septa follow again"),
     ] {
         let file = format!(".septa/{name}");

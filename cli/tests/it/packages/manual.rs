@@ -59,6 +59,6 @@ fn the_page_works_as_written() {
             }
         }
     }
-    assert_eq!((values.len(), running.len()), (5, 4));
+    assert_eq!((values.len(), running.len()), (6, 4));
     running.into_iter().for_each(|process| process.stop());
 }

@@ -63,8 +63,14 @@ impl Person {
         command
     }
 
+    /// Without a running node, a change is accepted if it reaches no other node. [`obeys`](Self::obeys) adds nothing.
     pub(super) fn command(&self, line: &str) -> Command {
-        self.adopt(command_of(&self.program, &line.split(' ').collect::<Vec<_>>()))
+        let mut words = Vec::from_iter(line.split(' '));
+        let is_change = ["publish", "yank", "owner", "admit", "remove"].contains(&words[0]);
+        if is_change && !words.contains(&"--copies") && !self.path(".septa/node.sock").exists() {
+            words.extend(["--copies", "0"]);
+        }
+        self.adopt(command_of(&self.program, &words))
     }
 
     pub(super) fn run(&self, line: &str) -> Output {
@@ -133,7 +139,17 @@ impl Person {
     /// Types the line that a result has for others, and returns this person's key.
     #[track_caller]
     pub(super) fn follow(&self, result: &Value) -> String {
-        text(&self.ok(text(&result["follow"]).strip_prefix("septa ").unwrap())["key"]).to_owned()
+        text(&self.ok(&self.follow_command(result))["key"]).to_owned()
+    }
+
+    /// Returns the arguments of the line that a result has for others. Its read key goes into a file.
+    pub(super) fn follow_command(&self, result: &Value) -> String {
+        let (echo, arguments) = text(&result["follow"]).split_once("septa ").unwrap();
+        let Some(read_key) = echo.split(' ').nth(1) else { return arguments.to_owned() };
+        self.write("read.key", read_key);
+        #[cfg(unix)]
+        fs::set_permissions(self.path("read.key"), std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+        arguments.replace("--read-key -", "--read-key read.key")
     }
 
     /// Runs `get` or `search`, and returns the releases.

@@ -65,7 +65,7 @@ fn a_yank_outlasts_its_key_unless_that_was_stolen() {
     alice.fails("owner tool --add bob", "the registry has no publisher bob");
     carol.follow(&published);
     assert_eq!(carol.ok("versions tool")["packages"][0]["yanked"], json!(true));
-    let again = stdout(&bob.run(&text(&published["follow"])["septa ".len()..]));
+    let again = stdout(&bob.run(&bob.follow_command(&published)));
     assert!(again.contains("Your key was removed") && !again.contains("septa admit"), "{again}");
 
     alice.warns(&format!("remove {key} --stolen"), "alice/tool@1.0.0 can now be chosen");

@@ -17,7 +17,7 @@ fn a_subscriber_hears_each_release_once_while_the_node_changes_hands() {
     let alice = Person::new("alice");
     alice.publish("before@1.0.0", "");
     let subscriber = alice.subscribe();
-    alice.publish("a@1.0.0", "");
+    alice.publish("a@1.0.0", "--copies 0");
     let node = alice.node("");
     alice.fails("node", "septa node is already running");
     alice.ok("ready");
@@ -25,7 +25,7 @@ fn a_subscriber_hears_each_release_once_while_the_node_changes_hands() {
     subscriber.hears(&["alice/a@1.0.0", "alice/b@1.0.0"]);
     subscriber.process.signal("STOP");
     drop(node);
-    alice.publish("c@1.0.0", "");
+    alice.publish("c@1.0.0", "--copies 0");
     subscriber.process.signal("CONT");
     subscriber.hears(&["alice/a@1.0.0", "alice/b@1.0.0", "alice/c@1.0.0"]);
     subscriber.stop();

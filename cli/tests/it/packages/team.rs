@@ -6,7 +6,7 @@ use super::person::{Person, at_once, result, text};
 use crate::support::{
     Folder,
     node::{Node, eventually, refused},
-    released_program, stdout,
+    released_program, stderr, stdout,
 };
 
 #[test]
@@ -84,10 +84,17 @@ fn a_node_passes_on_what_fits_under_keep() {
 fn a_publisher_without_a_node_is_told_and_keeps_its_address() {
     let [alice, bob] = ["alice", "bob"].map(Person::new);
     let published = alice.publish("tool@1.0.0", "");
-    alice.warns("publish tool --version 1.0.0", "only while septa node runs here; run septa node --mirror");
+    for line in [
+        "publish tool --version 1.0.0",
+        "owner tool --add alice",
+        &format!("admit bob {}", text(&bob.ok("follow")["key"])),
+    ] {
+        let output = refused(&mut alice.shell(&format!("septa {line}")));
+        assert!(output.status.code() == Some(1) && stderr(&output).contains("--copies 0 accepts this"), "{output:?}");
+    }
     alice.fails("publish tool --version 1.0.0 --copies 1 --timeout 0.1", "--copies 1 was not reached");
     bob.fails("search", "no registry is followed");
-    bob.fails(&text(&published["follow"])["septa ".len()..], "refused; check that septa node runs there");
+    bob.fails(&bob.follow_command(&published), "refused; check that septa node runs there");
     bob.warns("search", "news may be missing");
     let _node = alice.node("--listen 127.0.0.1:0");
     bob.follow(&published);
@@ -184,7 +191,8 @@ fn a_dht_server_leads_to_a_registry_by_its_key() {
     let ([alice, bob], folder) = (["alice", "bob"].map(Person::new), Folder::for_sockets("dht-server"));
     let server = Node::start(&folder, "a", &["--dht", "office"]);
     let _node = alice.node(&format!("--dht office --seed {}", server.address));
-    let follow = format!("follow {} --config node.toml", text(&alice.publish("tool@1.0.0", "")["release"]["key"]));
+    let follow =
+        format!("follow {} --config node.toml", text(&alice.publish("tool@1.0.0", "--public")["release"]["key"]));
     bob.write("node.toml", format!("dht = 'office'\nseed = '{}'\nno-mdns = true", server.address));
     eventually("the announcement", || Some(bob.run(&follow)).filter(|run| !run.status.success()).map_or(Ok(()), Err));
     assert_eq!(bob.list("get tool"), ["alice/tool@1.0.0"]);
@@ -208,7 +216,7 @@ fn multicast_finds_a_registry_without_an_address() {
     assert!(env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
     let [alice, bob] = ["alice", "bob"].map(Person::new);
     let _node = alice.node("--listen 0.0.0.0:0");
-    let follow = format!("follow {} --json", text(&alice.publish("tool@1.0.0", "")["release"]["key"]));
+    let follow = format!("follow {} --json", text(&alice.publish("tool@1.0.0", "--public")["release"]["key"]));
     for line in [&follow, "get tool --json"] {
         result(refused(bob.command(line).env_remove("SEPTA_LISTEN")));
     }

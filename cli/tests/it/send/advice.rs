@@ -60,7 +60,7 @@ fn a_receiver_that_finds_no_sender_or_has_a_device_succeeds_as_advised() {
     let folders = Folders::new("send-advice", 5);
     let (_sender, printed) = offer(&folders, "septa send trip/film");
     let (without_address, address) = printed.rsplit_once(' ').unwrap();
-    let command = advice(&folders, "to", without_address, "septa recv").replace("HOST:PORT", address);
+    let command = advice(&folders, "to", without_address, "echo ").replace("HOST:PORT", address);
     let option = advice(&folders, "to", &format!("{command} --out /dev/null"), "--out");
     paste(&folders, "to", &format!("{command} {option}"));
 }

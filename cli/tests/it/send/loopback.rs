@@ -25,7 +25,7 @@ fn each_mistake_gets_one_line_and_leaves_the_code_valid() {
         (&[code, "localhost"], "with the port"),
         (&[code, &closed.address], "cannot be reached"),
         (&[code, &stranger.address], "offers nothing"),
-        (&[code], &format!("septa recv {code} HOST:PORT")),
+        (&[code], &format!("echo {code} | septa recv HOST:PORT")),
     ] {
         folders.recv(args).fails_with(cause);
     }

@@ -93,7 +93,7 @@ fn without_an_answer_by_mdns_it_says_what_to_type() {
     let room = Room::new("send-filtered");
     let sender = room.septa("from", &["send", "trip", "--no-mdns"]);
     let [code, address] = &sender.offered();
-    room.septa("to", &["recv", code]).fails_with(&format!("septa recv {code} HOST:PORT"));
+    room.septa("to", &["recv", code]).fails_with(&format!("echo {code} | septa recv HOST:PORT"));
     room.septa("to", &["recv", code, address]).succeeds();
     room.0.assert_equal();
 }

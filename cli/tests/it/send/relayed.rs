@@ -13,7 +13,7 @@ fn the_one_line_of_a_sender_with_a_relay_gets_the_files() {
     let words = ["send", &folders.0.file("from/trip"), "--relay", &relay.address];
     let (errors, stderr) = Reader::new();
     let mut sender = Running::start(command(&words).args(LOOPBACK).stdout(stdout).stderr(stderr));
-    let pasted = lines.after("  septa recv ");
+    let pasted = lines.after("  echo ").replace(" | septa recv", "");
     let words: Vec<&str> = pasted.split(' ').collect();
     assert_matches!(words[..], [_code, address] if address.starts_with(&relay.circuit("")), "{pasted}");
 

@@ -237,7 +237,7 @@ fn pipes_work_at_both_ends_and_the_code_can_be_typed() {
     for (send, out) in [(format!("tar c . | {septa} send -"), "-"), (format!("{septa} send trip"), "/dev/stdout")] {
         let sender = run(format!("{send} {options}"), "from");
         let [code, address] = sender.offered();
-        let receive = format!("echo septa recv {code} | {septa} recv {address} --out {out} {options} 2>&3");
+        let receive = format!("echo 'echo {code} | septa recv' | {septa} recv {address} --out {out} {options} 2>&3");
         // The sender must not report success for bytes that the receiver could not pass on.
         run(format!("exec 3>&1; {receive} >/dev/full"), "to").until(|line| line["ok"] == false);
         assert!(sender.event("gave up")["text"].as_str().unwrap().contains("cannot write"));

@@ -75,7 +75,7 @@ fn the_file_is_reread_and_a_wrong_one_admits_no_one() {
     assert_eq!(ann.process.wait().code(), Some(1));
     hub.chat.stderr.find("is corrected: line 2 has an option other than restrict");
     hub.refuse(hub.client("bob", "b", &[]));
-    let mut again = Chat::start(&["--ssh", "0", "--authorized-keys", &file]);
+    let mut again = Chat::start(&["--open", "--ssh", "0", "--authorized-keys", &file]);
     assert!(again.end() == Some(1) && again.stderr.rest().contains("line 2 has an option"));
 
     fs::write(&file, format!("{of_bob}{new}")).unwrap();

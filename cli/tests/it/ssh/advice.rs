@@ -27,7 +27,7 @@ fn recommended<'a>(text: &'a str, start: &str) -> &'a str {
 /// Starts a chat whose guests are in the file `keys`.
 fn start(folder: &Folder, args: &[&str]) -> Chat {
     let [keys, host_key] = ["keys", "host"].map(|name| folder.file(name));
-    Chat::start(&[&["--ssh", "0", "--authorized-keys", &keys, "--host-key", &host_key], args].concat())
+    Chat::start(&[&["--open", "--ssh", "0", "--authorized-keys", &keys, "--host-key", &host_key], args].concat())
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl Hub {
     fn start_in(folder: Folder, args: &[&str]) -> Self {
         let mut septa = command(&[&LOCAL, args].concat());
         septa
-            .args(["--nick", "hub", "--ssh", "0", "--authorized-keys", &folder.file("keys")])
+            .args(["--nick", "hub", "--open", "--ssh", "0", "--authorized-keys", &folder.file("keys")])
             .env(HOME, folder.file(""));
         let chat = Chat::run(septa);
         let listening = chat.stderr.find("SSH listens on 127.0.0.1:");
