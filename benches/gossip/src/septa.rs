@@ -3,7 +3,7 @@
 use septa_core::{Identity, node::Config};
 use septa_driver::{
     Node, Runtime as _,
-    mesh::{RecvError, Mesh, Topic, TopicOptions},
+    mesh::{Mesh, RecvError, Topic, TopicOptions},
 };
 use septa_race_scenarios::Failure;
 use septa_tokio::TokioRuntime;
