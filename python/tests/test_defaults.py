@@ -18,7 +18,7 @@ async def test_read_demands_a_size() -> None:
         with pytest.raises(TypeError, match="read_all"):
             await stream.read()
         assert await stream.read_all() == b"abc"
-        await stream.finish()
+        stream.finish()
 
 
 async def test_the_refusal_of_a_handlers_own_call_is_not_passed_on() -> None:
@@ -71,18 +71,18 @@ async def test_a_caller_cancels_a_handler_only_with_cancellation(with_cancellati
 
 async def test_a_gap_in_a_topic_fails_one_read() -> None:
     async with septa.Node() as author, septa.Node() as reader:
-        sent, read, last = author.topic("orders"), reader.topic("orders"), reader.topic("last")
+        sent, read, last = author.subscribe("orders"), reader.subscribe("orders"), reader.subscribe("last")
         await author.connect(reader.addresses[0])
         await sent.wait_for_peers()
-        await author.topic("last").wait_for_peers()
+        await author.subscribe("last").wait_for_peers()
         for number in range(1100):
             await sent.publish(b"%d" % number)
-        await author.topic("last").publish(b"")
-        await last.receive()
+        await author.subscribe("last").publish(b"")
+        await last.recv()
 
         with pytest.raises(septa.UndeliveredError, match="read on") as gap:
-            await read.receive()
-        assert (await read.receive()).data == b"%d" % gap.value.messages
+            await read.recv()
+        assert (await read.recv()).data == b"%d" % gap.value.messages
 
 
 @pytest.mark.parametrize("listen", [["127.0.0.1", "4002"], ["localhost", "4002"], ["::1", "4002"]])
@@ -94,12 +94,12 @@ def test_a_host_and_a_port_as_texts_are_refused(listen: list[str]) -> None:
 async def test_an_onion_name_is_not_resolved(monkeypatch: pytest.MonkeyPatch) -> None:
     names: list[str] = []
 
-    def look_up(name: str, *_: object, **__: object) -> None:
+    async def look_up(name: str, *_: object, **__: object) -> None:
         names.append(name)
         raise socket.gaierror
 
     async with septa.Node() as server, septa.Node(listen=None) as node:
-        monkeypatch.setattr(socket, "getaddrinfo", look_up)
+        monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", look_up)
         for name in ["hidden.onion", "plain.test"]:
             with pytest.raises(septa.DialError):
                 await node.connect(f"/dns/{name}/tcp/4001/p2p/{server.peer_id}")

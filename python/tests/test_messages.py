@@ -156,14 +156,17 @@ async def test_a_publisher_waits_and_a_slow_reader_is_told_of_its_loss() -> None
         await writer.wait_for_peers(1)
         for number in range(250):
             assert await writer.publish(bytes([number]) * 56_000) == 1
-        numbers = []
-        async for message in reader:
-            numbers.append(message.data[0])
-            if numbers[-1] == 249:
-                break
+        numbers: list[int] = []
+        lost = 0
+        while 249 not in numbers:
+            try:
+                numbers.append((await reader.recv()).data[0])
+            except septa.UndeliveredError as gap:
+                lost += gap.messages
         await settle(near, far.peer_id)
-    lost = [int(event.reason.split()[-1]) for event in seen if isinstance(event, events.Dropped)]
-    assert len(numbers) + sum(lost) == 250 > len(numbers)
+    reported = sum(event.messages for event in seen if isinstance(event, events.Dropped))
+    assert len(numbers) + lost == 250 > len(numbers)
+    assert reported == lost
 
 
 def queued_messages(node: septa.Node) -> int:

@@ -182,7 +182,11 @@ impl Row {
     /// Tries each protocol. Returns whether any has let the neighbour read, and whether any has let it write.
     fn try_protocols(&self, command: &Chat, address: &str, info: &Value) -> (bool, bool) {
         let peer = info["peer"].as_str().unwrap();
-        let works = |line: &str| self.try_as_neighbour(line).status.success();
+        let works = |line: &str| {
+            let output = self.try_as_neighbour(line);
+            assert_ne!(output.status.code(), Some(2), "a mistake in `{line}` proves nothing: {output:?}");
+            output.status.success()
+        };
         let timeout = if self.allowed.reads { DEADLINE / 2 } else { IN_VAIN }.as_secs();
         let has = |name: &str| self.protocols.contains(name);
         let mut reads = false;
@@ -219,7 +223,7 @@ impl Row {
             reads |= works(&format!("dht get --network office door {address} --no-mdns"));
         }
         if has("streams") {
-            let has_echoed = works(&format!("echo {address} --any-peer --protocol /echo"));
+            let has_echoed = works(&format!("echo {address} --any-peer --protocol /echo --bytes 100"));
             reads |= has_echoed;
             writes |= has_echoed;
         }

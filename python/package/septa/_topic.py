@@ -12,7 +12,7 @@ class Topic(Receiver):
 
     `async for message in topic` yields those of other nodes until the topic or the node is closed. Publishers do not
     wait for a slow reader: beyond 1024 unread messages or 8 MiB, the busiest author's oldest are lost.
-    the next read raises UndeliveredError. Later reads go on after the gap.
+    The next read then raises UndeliveredError. Later reads go on after the gap.
     """
 
     def __init__(self, mailboxes: Mailboxes, handle: int, name: str) -> None:

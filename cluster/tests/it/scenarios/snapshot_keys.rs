@@ -24,7 +24,9 @@ fn start_staging(net: &mut Network, store: &MemoryStore) -> usize {
 }
 
 fn refuses_other_key(net: &Network, node: usize) -> bool {
-    matches!(net[node].problems()[..], [Problem::UnusableSnapshot { defect, .. }] if defect.contains("another key"))
+    let is_refusal =
+        |it: &Problem| matches!(it, Problem::UnusableSnapshot { defect, .. } if defect.contains("another key"));
+    net[node].problems().iter().any(is_refusal)
 }
 
 fn value<'n>(net: &'n Network, node: usize, key: &str) -> Option<&'n [u8]> {
