@@ -306,7 +306,7 @@ async def test_a_handler_ends_with_its_caller_or_its_node() -> None:
         return await asyncio.Future()
 
     async with pair() as (near, far):
-        far.requests("wait").serve(handler)
+        far.requests("wait").serve(handler, with_cancellation=True)
         calls = [await waiting(near.requests("wait").request(far.peer_id, b"")) for _ in range(2)]
         first, second = await running.get(), await running.get()
         assert first
