@@ -13,10 +13,11 @@
 //! let topic = mesh.subscribe("news")?;
 //! topic.wait_for_peers(1).await?;
 //! topic.publish("hello").await?;
-//! while let Some(message) = topic.next().await {
-//!     println!("{}: {:?}", message.from, message.data)
+//! loop {
+//!     let message = topic.recv().await?;
+//!     println!("{}: {:?}", message.from, message.data);
 //! }
-//! # Ok(()) }
+//! # }
 //! ```
 
 mod builder;
