@@ -138,8 +138,7 @@ impl Failure {
     #[cfg_attr(not(unix), allow(dead_code, reason = "only Unix has the control socket"))]
     pub(crate) fn from_json(json: &serde_json::Value) -> Option<Self> {
         let failure = Self::new(json["error"].as_str()?, json["try"].as_str()?.to_owned());
-        // The node of an earlier release sends no code.
-        let Some(code) = json["code"].as_str() else { return Some(failure) };
+        let code = json["code"].as_str().unwrap_or("failed");
         let kind = if code == "not_found" { Kind::Missing } else { Kind::Failed };
         Some(Self { kind, ..failure.with_code((code.to_owned(), json["retriable"] == true)) })
     }

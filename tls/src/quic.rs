@@ -21,11 +21,9 @@ use crate::{
     handshake::{CHANNEL_BINDING, failed, suite},
 };
 
-/// QUIC, between ends that can handle a stream that ends before its protocol is agreed. Others skip the name.
-const ALPN_EARLY_END: &[u8] = b"libp2p+early-end";
-/// Like [`ALPN_EARLY_END`], between ends that also understand receipts.
-const ALPN_RECEIPTS: &[u8] = b"libp2p+receipts";
-const ALPN: [&[u8]; 3] = [ALPN_RECEIPTS, ALPN_EARLY_END, b"libp2p"];
+/// QUIC between two Septa nodes, which use their extensions. Other implementations skip the name.
+const ALPN_SEPTA: &[u8] = b"libp2p+receipts";
+const ALPN: [&[u8]; 2] = [ALPN_SEPTA, b"libp2p"];
 
 /// The identity and the cryptography of `tls`.
 pub fn parts(tls: &Tls) -> (&Arc<Identity>, &Arc<dyn Provider>) {
@@ -129,8 +127,7 @@ impl Handshake {
             has_own_certificate: **self.connection.peer_certificates()?.first()? == *self.setup.certificate.as_der(),
             channel_binding: self.connection.export_keying_material([0; 32], CHANNEL_BINDING, Some(&[])).ok()?,
             suite: suite(&self.connection)?,
-            takes_early_end: matches!(self.connection.alpn_protocol(), Some(ALPN_RECEIPTS | ALPN_EARLY_END)),
-            takes_receipts: self.connection.alpn_protocol() == Some(ALPN_RECEIPTS),
+            is_septa: self.connection.alpn_protocol() == Some(ALPN_SEPTA),
         })
     }
 }

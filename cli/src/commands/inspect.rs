@@ -155,10 +155,8 @@ fn bytes(value: &Value) -> String {
     value.as_u64().map(|bytes| DecimalBytes(bytes).to_string()).unwrap_or_default()
 }
 
-/// Empty for the node of an earlier release, which counts no messages.
 fn messages(peer: &Value) -> String {
-    let counts = peer["messages_received"].as_u64().zip(peer["messages_sent"].as_u64());
-    counts.map(|(received, sent)| format!("{received}/{sent}")).unwrap_or_default()
+    format!("{}/{}", number(&peer["messages_received"]), number(&peer["messages_sent"]))
 }
 
 fn milliseconds(value: &Value) -> String {

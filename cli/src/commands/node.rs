@@ -89,7 +89,7 @@ async fn start(
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
     context.set_swarm_key(settings.swarm_key);
     let mut builder = context.node(identity, None)?.config(settings.limits).websocket(settings.websocket);
-    // Members are set up alike, but a seed of an earlier release has only the transports that its settings name.
+    // Members are set up alike, so a seed has only the transports that these settings name.
     let listens_on = |transport| settings.listen.iter().any(|it| it.address.transport() == Some(transport));
     if settings.cluster.is_none() || (listens_on(Transport::Tcp) && listens_on(Transport::Quic)) {
         builder = builder.transport_fallback(FALLBACK);

@@ -71,7 +71,6 @@ pub(crate) enum Request {
         call: inspect::Call,
     },
     StateFlush,
-    // A request of its own, because an older node would ignore a new field and report success.
     CacheWrite {
         cache: String,
         key: String,

@@ -2,7 +2,7 @@
 
 /// Whether a client prefers the text format of Prometheus to OpenMetrics.
 ///
-/// A client without a preference gets OpenMetrics, which was the only format of earlier releases.
+/// A client without a preference gets OpenMetrics.
 pub(super) fn prefers_text(accept: &str) -> bool {
     let text = preference(accept, ["*/*", "text/*", "text/plain"]);
     text.0 > 0.0 && text > preference(accept, ["*/*", "application/*", "application/openmetrics-text"])

@@ -48,7 +48,6 @@ pub(crate) enum Action {
     Resolve(Vec<Text<Spec>>),
     Install(Entry, OsString),
     Subscribe,
-    // These are no fields of the actions above, because a node of an earlier version would skip a field.
     DryRun(Publication),
     /// Lists the owners of a name, after adding the publishers marked true and removing the others.
     Owners(Text<Name>, Vec<(Text<Name>, bool)>),
@@ -74,7 +73,7 @@ pub(crate) struct Publication {
     pub(crate) name: Text<Name>,
     pub(crate) version: Text<Version>,
     pub(crate) description: String,
-    /// Includes the categories and tags, so that a node of an earlier version publishes them, too.
+    /// Includes the categories and tags.
     pub(crate) words: Vec<String>,
     pub(crate) needs: Vec<Text<Spec>>,
     /// The name that the user has asked for.

@@ -242,7 +242,7 @@ async fn the_clients_of_an_application_are_limited_in_length_and_time() {
 }
 
 #[test]
-fn a_node_of_the_first_release_is_to_be_updated() {
+fn a_node_that_lacks_the_command_is_to_be_updated() {
     const RESPONSE: &str = r#"{"ok":false,"error":"the node does not understand the request: unknown variant `inspect`, expected one of `ready`","try":"use the node's version of septa"}"#;
     let folder = Folder::for_sockets("older");
     let listener = UnixListener::bind(folder.file("a")).unwrap();

@@ -202,7 +202,7 @@ impl Cache {
 
     /// Counts against the configured number of owners, so that a member that is alone fails.
     fn check_level(&self, request: &Request, level: WriteLevel) -> Result<(), Error> {
-        let owners = self.view.owners().max(self.own_owners);
+        let owners = self.view.owners();
         let needed = match level {
             WriteLevel::Available => return Ok(()),
             WriteLevel::Quorum => (owners / 2).saturating_add(1),

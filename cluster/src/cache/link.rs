@@ -64,8 +64,6 @@ pub(super) struct CacheLink {
     pub(super) in_flight: VecDeque<(u64, Attempt)>,
     pub(super) responses: VecDeque<(u64, Response)>,
     pub(super) unanswered_ticks: u32,
-    /// Whether the peer reads several messages in one. Older versions do not.
-    pub(super) takes_batches: bool,
 
     /// The peer is owed each of these segments' entries from this version on.
     pub(super) owed: BTreeMap<Segment, Stamp>,

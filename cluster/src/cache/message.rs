@@ -24,9 +24,9 @@ const LEASE: u8 = 8;
 /// Other messages, each after its length. It has no serial number.
 pub(super) const BATCH: u8 = 9;
 
-/// Marks a trace context after the fields of a read, a write or a clear. Older versions ignore both.
+/// Marks a trace context after the fields of a read, a write or a clear.
 const TRACE: u8 = 1;
-/// Marks the skipped positions above 63 after the fields of a write. No older version is in so large a view.
+/// Marks the skipped positions above 63 after the fields of a write.
 const WIDE: u8 = 2;
 
 const MAX_FULL_KEY_LEN: usize = 1 + MAX_BUCKET_LEN + MAX_KEY_LEN;

@@ -54,8 +54,6 @@ pub(crate) struct Cache {
     pub(super) partners: MemberSet,
     /// Whether there are partners that were not asked for yet.
     pub(crate) has_new_partners: bool,
-    /// This instance's setting. The view has fewer while a member of an older version is in it.
-    pub(crate) own_owners: usize,
     /// Whether this joiner has got its share under an earlier view. Otherwise each of hundreds would wait for all others.
     pub(super) was_filled: bool,
     pub(super) links: Links,
@@ -101,7 +99,6 @@ impl Cache {
             was_active: false,
             partners: MemberSet::NONE,
             has_new_partners: false,
-            own_owners: 0,
             was_filled: false,
             links: Links::default(),
             replica: Replica::new(Store::new(config.max_bytes, hash_key)),

@@ -141,7 +141,7 @@ impl Cache {
     /// Writes the next message that must not wait behind copies. False if there is none.
     pub(crate) fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) -> bool {
         let Some(member) = self.links.position(peer) else { return false };
-        if !self.links.get(member).is_some_and(|it| it.takes_batches && it.queued.len().max(it.responses.len()) > 1) {
+        if !self.links.get(member).is_some_and(|it| it.queued.len().max(it.responses.len()) > 1) {
             return self.next_message(now, member).map(|it| out.write(it)).is_some();
         }
         let empty = self.batch.begin(CACHE, BATCH).as_bytes().len();
@@ -149,13 +149,6 @@ impl Cache {
             self.batch.bytes(self.writer.as_bytes());
         }
         Some(self.batch.as_bytes()).filter(|batch| batch.len() > empty).map(|batch| out.write(batch)).is_some()
-    }
-
-    /// Lets the requests and responses that wait for a linked peer share a message.
-    pub(crate) fn enable_batches(&mut self, peer: Peer) {
-        if let Some(link) = self.links.position(peer).and_then(|member| self.links.get_mut(member)) {
-            link.takes_batches = true;
-        }
     }
 
     fn next_message(&mut self, now: Instant, member: usize) -> Option<&[u8]> {

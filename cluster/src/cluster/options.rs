@@ -132,7 +132,7 @@ impl ClusterOptions {
 
     /// Sets how many members hold each key of a cache, from 1 to 5. With one, a crash loses keys.
     ///
-    /// The greatest value among the members applies, or 2 while one has a version without this setting. Default: 2.
+    /// The greatest value among the members applies. Default: 2.
     #[doc(alias("replicas", "replication factor"))]
     pub fn owners(mut self, owners: usize) -> Self {
         self.sizing.owners = owners;

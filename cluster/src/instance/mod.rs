@@ -134,7 +134,6 @@ impl Instance {
     /// A value is out of range. Nothing has changed.
     pub fn set_size(&mut self, now: Instant, max_members: usize, owners: usize) -> Result<(), InvalidConfig> {
         self.members.set_sizing(now, Sizing { max_members, owners }.validate(self.members.config())?);
-        self.cache.own_owners = owners;
         self.apply_changes(now);
         Ok(())
     }
@@ -425,12 +424,7 @@ impl Instance {
     fn apply(&mut self, now: Instant, change: Change) {
         match change {
             Change::View => self.cache.handle_view(now, &mut self.clock, self.members.view()),
-            Change::Linked { peer, id, takes_batches } => {
-                self.cache.handle_link(now, &mut self.clock, peer, id);
-                if takes_batches {
-                    self.cache.enable_batches(peer);
-                }
-            }
+            Change::Linked { peer, id } => self.cache.handle_link(now, &mut self.clock, peer, id),
             Change::Unlinked(peer) => self.cache.handle_unlink(now, &mut self.clock, peer),
             Change::Neighbour(peer, true) => {
                 self.state.handle_peer(peer);

@@ -15,7 +15,7 @@ use super::{
     message::{LastHeard, Need},
     roster::Entry,
 };
-use crate::{problem::Problem, view::MAX_MEMBERS};
+use crate::problem::Problem;
 
 /// A peer that does not hear a member gets its addresses again once in this many heartbeats. They may have changed.
 const ADDRS_HEARTBEATS: u64 = 8;
@@ -145,15 +145,11 @@ impl Members {
 
     /// Keeps the members alive that the peer has heard lately, and finds the records that it lacks.
     pub(super) fn handle_heartbeat(&mut self, now: Instant, peer: Peer, mut heard_list: Vec<LastHeard>) {
-        // A sender that knows `max_members` can be full at any size, because of a member that this instance has not met.
+        // The sender can be full at any size, because of a member that this instance has not met.
         let sender = self.links.get(&peer).and_then(|link| self.roster.get_mut(&link.id));
-        let is_full = sender.as_ref().is_some_and(|entry| entry.record.sizing.is_some())
-            || heard_list.len().saturating_add(1) >= self.census.capacity.min(MAX_MEMBERS);
-        if is_full && heard_list.iter().all(|seen| seen.run != self.local.run) {
+        if let Some(sender) = sender.filter(|_| heard_list.iter().all(|seen| seen.run != self.local.run)) {
             // It stays silent until the next attempt, which is no sign of a split.
-            if let Some(entry) = sender {
-                entry.keep(now, self.config.loss_timeout.saturating_mul(2));
-            }
+            sender.keep(now, self.config.loss_timeout.saturating_mul(2));
             return self.note(now, Problem::Full);
         }
 

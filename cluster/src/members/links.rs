@@ -162,11 +162,10 @@ impl Members {
         self.writable.insert(peer);
 
         let id = link.id;
-        let takes_batches = entry.record.sizing.is_some();
         if self.view.get(&id) != Some(&entry.record.member) {
             self.rebuild_view();
         }
-        self.changes.push_back(Change::Linked { peer, id, takes_batches });
+        self.changes.push_back(Change::Linked { peer, id });
         self.review_neighbour(peer);
     }
 

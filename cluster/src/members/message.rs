@@ -7,7 +7,7 @@ use septa_core::{Multiaddr, machine::Violation};
 
 use crate::{
     config::{MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, Sizing, check_meta},
-    view::{MAX_MEMBERS, MAX_OWNERS, MAX_VIEW, Member, Status},
+    view::{MAX_OWNERS, MAX_VIEW, Member, Status},
     wire::{MEMBERS, Reader, Writer},
 };
 
@@ -24,7 +24,7 @@ const HEARTBEAT: u8 = 2;
 const DIAL_BACK: u8 = 3;
 const DIALED_BACK: u8 = 4;
 const PULSE: u8 = 5;
-/// Announces the fields of a record that stand at the end of its message, where older versions ignore them.
+/// Announces the fields of a record that stand at the end of its message.
 const SIZING: u8 = 0xa5;
 
 /// A member's description of itself. Others pass it on unchanged.
@@ -38,8 +38,7 @@ pub(super) struct Record {
     /// The other run above whose incarnation this one has raised its own; 0 if there is none.
     pub(super) supersedes: u64,
     pub(super) has_left: bool,
-    /// `None` if the member has an older version, or one of those has passed the record on.
-    pub(super) sizing: Option<Sizing>,
+    pub(super) sizing: Sizing,
     /// The highest known count of its pulses. It rises without a revision.
     pub(super) pulses: u32,
 }
@@ -189,7 +188,7 @@ impl LastHeard {
 
 impl Record {
     pub(super) fn max_members(&self) -> usize {
-        self.sizing.map_or(MAX_MEMBERS, |sizing| sizing.max_members)
+        self.sizing.max_members
     }
 
     /// Whether this record replaces `other`, which has the same peer id.
@@ -223,23 +222,22 @@ impl Record {
             revision: from.u32()?,
             supersedes: from.u64()?,
             has_left: from.u8()? != 0,
-            sizing: None,
+            sizing: Sizing::default(),
             pulses: 0,
         })
     }
 
     fn read_end(mut self, from: &mut Reader<'_>) -> Result<Self, Violation> {
-        if from.take_marker(SIZING) {
-            self.sizing = Some(Sizing { max_members: from.count(MAX_VIEW)?, owners: from.count(MAX_OWNERS)? });
-            self.pulses = from.u32()?;
+        if !from.take_marker(SIZING) {
+            return Err(Violation);
         }
+        self.sizing = Sizing { max_members: from.count(MAX_VIEW)?, owners: from.count(MAX_OWNERS)? };
+        self.pulses = from.u32()?;
         Ok(self)
     }
 
     fn write_end(&self, to: &mut Writer) {
-        if let Some(Sizing { max_members, owners }) = self.sizing {
-            to.u8(SIZING).count(max_members).count(owners).u32(self.pulses);
-        }
+        to.u8(SIZING).count(self.sizing.max_members).count(self.sizing.owners).u32(self.pulses);
     }
 
     fn write(&self, to: &mut Writer) {

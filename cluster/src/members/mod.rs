@@ -64,7 +64,6 @@ pub(crate) enum Change {
     Linked {
         peer: Peer,
         id: PeerId,
-        takes_batches: bool,
     },
     /// Whether a link is now that of a neighbour.
     Neighbour(Peer, bool),
@@ -137,7 +136,7 @@ impl Members {
         let version = config.version.clone();
         let meta = config.meta.clone();
         let member = Member { peer: id, incarnation, status: Status::Joining, zone, version, meta };
-        let sizing = Some(Sizing::default());
+        let sizing = Sizing::default();
         let local = Record { member, run, revision: 0, supersedes: 0, has_left: false, sizing, pulses: 0 };
 
         Self {

@@ -30,7 +30,7 @@ impl Members {
             return;
         }
 
-        // Members take turns, because an older release ignores the request.
+        // Members take turns, because one of them may be unable to reach this instance.
         let links = self.links.iter_mut().filter(|(_, link)| link.is_responsive());
         if let Some((peer, link)) = links.min_by_key(|(_, link)| link.asked_to_dial_back) {
             link.is_dial_back_due = true;

@@ -103,7 +103,6 @@ impl Members {
         }
 
         if record.run == run {
-            entry.record.sizing = entry.record.sizing.or(sizing).or(record.sizing);
             entry.record.pulses = pulses.max(record.pulses);
         } else {
             entry.previous_run = Some(run);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use septa_core::Instant;
 
 use super::{MemberEvent, Members, message::Record, neighbours::OVERLAP_HEARTBEATS};
-use crate::{config::Sizing, placement::split_mix, problem::Problem, view::DEFAULT_OWNERS};
+use crate::{config::Sizing, placement::split_mix, problem::Problem};
 
 /// Heartbeats for which news is still passed on after the cluster has shrunk, while the full mesh forms.
 const FORWARD_HEARTBEATS: u32 = 5;
@@ -26,20 +26,19 @@ pub(super) struct Census {
 impl Census {
     pub(super) fn of<'r>(records: impl IntoIterator<Item = &'r Record>) -> Self {
         let mut census = Self { members: 0, capacity: usize::MAX, owners: 0, digest: 0 };
-        let mut owners = Some(0);
         for record in records {
             census.members = census.members.saturating_add(1);
             census.capacity = census.capacity.min(record.max_members());
             census.digest ^= split_mix(record.run, record.revision.into());
-            owners = owners.zip(record.sizing).map(|(most, sizing)| sizing.owners.max(most));
+            census.owners = census.owners.max(record.sizing.owners);
         }
-        Self { owners: owners.unwrap_or(DEFAULT_OWNERS), ..census }
+        census
     }
 }
 
 impl Members {
     pub(crate) fn set_sizing(&mut self, now: Instant, sizing: Sizing) {
-        if self.local.sizing.replace(sizing) != Some(sizing) && !self.is_out() {
+        if core::mem::replace(&mut self.local.sizing, sizing) != sizing && !self.is_out() {
             self.announce();
             self.publish(now, None);
         }

@@ -31,7 +31,15 @@ struct Script {
 
 fn record(node: usize) -> Record {
     let member = Member::new(peer_id(node), 1, Status::Active);
-    Record { member, run: 1024 + node as u64, revision: 0, supersedes: 0, has_left: false, sizing: None, pulses: 0 }
+    Record {
+        member,
+        run: 1024 + node as u64,
+        revision: 0,
+        supersedes: 0,
+        has_left: false,
+        sizing: Default::default(),
+        pulses: 0,
+    }
 }
 
 fn update(record: Record) -> Message {
@@ -358,7 +366,7 @@ fn the_record_of_an_earlier_run_does_not_end_the_link_of_a_later_one() {
 const LARGE: crate::config::Sizing = crate::config::Sizing { max_members: 100, owners: 2 };
 
 fn large(node: usize, pulses: u32) -> Record {
-    Record { sizing: Some(LARGE), pulses, ..record(node) }
+    Record { sizing: LARGE, pulses, ..record(node) }
 }
 
 /// Node 1 has reported 65 members.

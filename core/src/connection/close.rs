@@ -337,13 +337,7 @@ impl Connection {
     /// Whether the peer has shown in the handshake that it runs Septa.
     #[doc(hidden)]
     pub fn is_septa(&self) -> bool {
-        self.secured.as_ref().is_some_and(|secured| secured.takes_early_end)
-    }
-
-    /// Whether the peer's channels understand formats and rejections, which have the same version as receipts.
-    #[doc(hidden)]
-    pub fn takes_rejections(&self) -> bool {
-        self.secured.as_ref().is_some_and(|secured| secured.takes_receipts)
+        self.secured.as_ref().is_some_and(|secured| secured.is_septa)
     }
 
     /// Records why the connection ends. Only the first reason counts.

@@ -201,8 +201,7 @@ impl Connection {
             has_own_certificate,
             channel_binding,
             suite,
-            takes_early_end,
-            takes_receipts,
+            is_septa,
         } = event
         else {
             return;
@@ -216,9 +215,8 @@ impl Connection {
             public_key: (!peer.is_inlined()).then_some(public_key),
             channel_binding,
             security: Security::Quic(suite),
-            takes_early_end,
-            takes_receipts,
-            keeps_unread: takes_early_end,
+            is_septa,
+            keeps_unread: is_septa,
             window: crate::yamux::INITIAL_WINDOW,
             is_twin: peer == self.credentials.peer_id() && !has_own_certificate,
         };

@@ -18,16 +18,13 @@ use crate::{
     yamux::INITIAL_WINDOW,
 };
 
-/// Yamux, between ends that can handle a stream that ends before its protocol is agreed. Noise has an extension for
-/// this. Other implementations skip the name.
-const ALPN_EARLY_END: &[u8] = b"/yamux/1.0.0+early-end";
-/// Like [`ALPN_EARLY_END`], between ends that also understand receipts.
-const ALPN_RECEIPTS: &[u8] = b"/yamux/1.0.0+receipts";
+/// Yamux between two Septa nodes, which use their extensions. Other implementations skip the name.
+const ALPN_SEPTA: &[u8] = b"/yamux/1.0.0+receipts";
 /// Yamux at once (libp2p, inlined muxer negotiation).
 const ALPN_YAMUX: &[u8] = b"/yamux/1.0.0";
 /// `libp2p` leaves the muxer to multistream-select. It is all that rust-libp2p offers.
 /// A peer without ALPN is treated alike, as in go-libp2p.
-const ALPN: [&[u8]; 4] = [ALPN_RECEIPTS, ALPN_EARLY_END, ALPN_YAMUX, b"libp2p"];
+const ALPN: [&[u8]; 3] = [ALPN_SEPTA, ALPN_YAMUX, b"libp2p"];
 
 /// How a connection is encrypted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,10 +68,9 @@ pub(super) struct Secured {
     pub(super) public_key: Option<Box<PublicKey>>,
     pub(super) channel_binding: [u8; 32],
     pub(super) security: Security,
-    /// Whether the peer can handle a stream that ends before its protocol is agreed.
-    pub(super) takes_early_end: bool,
-    /// Whether the peer understands receipts. Older releases would show their codes to the application.
-    pub(super) takes_receipts: bool,
+    /// Whether the peer has announced Septa's extensions, such as receipts and a stream that ends before its protocol is
+    /// agreed.
+    pub(super) is_septa: bool,
     /// Whether the peer is known to keep unread data when the connection ends.
     ///
     /// Over Yamux, that holds for those that name their muxer in the handshake: Septa, go-libp2p and js-libp2p. The
@@ -143,7 +139,7 @@ impl Prepared {
                     Role::Dialer => noise::Handshake::initiator,
                     Role::Listener => noise::Handshake::responder,
                 };
-                let handshake = start(local.credentials.clone(), expected, &[YAMUX], seed).taking_early_end();
+                let handshake = start(local.credentials.clone(), expected, &[YAMUX], seed).as_septa();
                 let window = local.config.yamux.memory.scale().map(Scale::window);
                 Securing::Noise(Some(handshake.asking_for_window(window)))
             }
@@ -217,8 +213,7 @@ impl Established {
             public_key,
             handshake_hash,
             muxer,
-            takes_early_end,
-            takes_receipts,
+            is_septa,
             sealer,
             opener,
             is_twin,
@@ -234,8 +229,7 @@ impl Established {
                 public_key,
                 channel_binding,
                 security: Security::Noise,
-                takes_early_end,
-                takes_receipts,
+                is_septa,
                 keeps_unread: muxer.is_some(),
                 is_twin,
                 window,
@@ -250,9 +244,8 @@ impl Established {
             finished;
         let peer = public_key.peer_id();
         let provider = local.credentials.provider();
-        let takes_receipts = alpn.as_deref() == Some(ALPN_RECEIPTS);
-        let takes_early_end = takes_receipts || alpn.as_deref() == Some(ALPN_EARLY_END);
-        let has_muxer = takes_early_end || alpn.as_deref() == Some(ALPN_YAMUX);
+        let is_septa = alpn.as_deref() == Some(ALPN_SEPTA);
+        let has_muxer = is_septa || alpn.as_deref() == Some(ALPN_YAMUX);
 
         Self {
             secured: Secured {
@@ -260,8 +253,7 @@ impl Established {
                 public_key: unless_inlined(peer, public_key),
                 channel_binding,
                 security: Security::Tls(suite),
-                takes_early_end,
-                takes_receipts,
+                is_septa,
                 keeps_unread: has_muxer,
                 window: INITIAL_WINDOW,
                 is_twin: peer == local.credentials.peer_id() && !has_own_certificate,

@@ -62,10 +62,8 @@ pub(super) struct Streams {
     pub(super) session: Mux,
     /// Boxed because most connections have few streams, and a leaf of the tree has room for eleven.
     entries: OrdMap<StreamId, Box<Entry>>,
-    /// Whether the peer can handle a stream that ends before its protocol is agreed.
-    takes_early_end: bool,
-    /// Whether the peer understands receipts.
-    takes_receipts: bool,
+    /// See [`Secured::is_septa`].
+    is_septa: bool,
     /// Whether the peer is known to keep unread data when the connection ends.
     keeps_unread: bool,
     /// Inbound streams whose protocol is agreed and that the application has not accepted yet.
@@ -147,15 +145,14 @@ impl Context<'_> {
 
 impl Streams {
     pub(super) fn new(mut session: Mux, since: Instant, secured: Option<&Secured>) -> Self {
-        let takes_early_end = secured.is_some_and(|secured| secured.takes_early_end);
+        let is_septa = secured.is_some_and(|secured| secured.is_septa);
         if let Some(session) = session.yamux_mut() {
-            session.takes_signs_of_life = takes_early_end;
+            session.takes_signs_of_life = is_septa;
         }
         Self {
             session,
             entries: OrdMap::new(),
-            takes_early_end,
-            takes_receipts: secured.is_some_and(|secured| secured.takes_receipts),
+            is_septa,
             keeps_unread: secured.is_some_and(|secured| secured.keeps_unread),
             incoming: VecDeque::new(),
             deferred: None,
@@ -306,18 +303,17 @@ impl Streams {
         }
     }
 
-    /// Treats the peer as one that cannot handle an early end, as all but Septa do.
+    /// Treats the peer as another implementation.
     #[cfg(test)]
-    pub(super) fn forget_early_end(&mut self) {
-        self.takes_early_end = false;
-        self.takes_receipts = false;
+    pub(super) fn treat_as_foreign(&mut self) {
+        self.is_septa = false;
     }
 
     /// Finishes the application's half of the stream, now or as soon as the protocol is agreed. Not earlier, even if
     /// data was sent, unless the peer has said that it can handle that: a handler of js-libp2p that starts to read
     /// after the end of the stream never returns.
     pub(super) fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
-        let takes_early_end = self.takes_early_end;
+        let is_septa = self.is_septa;
         let (session, entry) = self.held(id).ok_or(WriteError::Unknown)?;
         if let EntryState::Refused(reason) = &entry.state {
             let error = WriteError::Refused(reason.clone());
@@ -327,7 +323,7 @@ impl Streams {
         if entry.finished || entry.finish_when_agreed {
             return Err(WriteError::Finished);
         }
-        if entry.is_negotiating() && !(takes_early_end && entry.is_writable_state()) {
+        if entry.is_negotiating() && !(is_septa && entry.is_writable_state()) {
             entry.finish_when_agreed = true;
             return Ok(());
         }

@@ -129,10 +129,6 @@ impl Transport for Host {
         self.connection_ref(connection)?.stale_until(now)
     }
 
-    fn takes_rejections(&mut self, stream: StreamId) -> bool {
-        self.connection_ref(stream.connection).is_some_and(|connection| connection.takes_rejections())
-    }
-
     fn is_closing(&mut self, stream: StreamId) -> bool {
         self.connection_ref(stream.connection).is_some_and(|connection| !connection.is_open())
     }

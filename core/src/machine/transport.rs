@@ -124,12 +124,6 @@ pub trait Transport {
         None
     }
 
-    /// Calls [`Connection::takes_rejections`](crate::Connection::takes_rejections).
-    #[doc(hidden)]
-    fn takes_rejections(&mut self, _stream: StreamId) -> bool {
-        false
-    }
-
     /// Whether the connection of a stream has begun to close. A [held](Self::hold) stream becomes ready then.
     #[doc(hidden)]
     fn is_closing(&mut self, _stream: StreamId) -> bool {

@@ -187,9 +187,9 @@ impl Credentials {
     pub(super) fn payload_with<'m>(
         &self,
         muxers: impl IntoIterator<Item = &'m ProtocolId>,
-        takes_early_end: bool,
+        is_septa: bool,
     ) -> Vec<u8> {
-        payload::encode(&self.public_key.to_protobuf(), &self.signature, muxers, takes_early_end)
+        payload::encode(&self.public_key.to_protobuf(), &self.signature, muxers, is_septa)
     }
 }
 

@@ -36,8 +36,8 @@ pub struct Handshake {
     credentials: Arc<Credentials>,
     expected: ExpectedPeer,
     muxers: Vec<ProtocolId>,
-    /// Whether to announce the early-end extension to the peer.
-    takes_early_end: bool,
+    /// Whether to announce Septa's extensions to the peer.
+    is_septa: bool,
     window: Option<usize>,
     state: State,
     /// The partly received message, including its length prefix.
@@ -60,16 +60,14 @@ pub struct Finished {
     /// The muxer agreed during the handshake, which both ends use immediately. If `None`, negotiate one with
     /// multistream-select.
     pub muxer: Option<ProtocolId>,
-    /// Whether the peer can handle a stream that ends before its protocol is agreed. Septa can.
-    pub takes_early_end: bool,
+    /// Whether the peer has announced Septa's extensions.
+    pub is_septa: bool,
     /// Encrypts outgoing records.
     pub sealer: Sealer,
     /// Decrypts incoming records.
     pub opener: Opener,
     /// Whether the peer has this end's identity but another static key, and is therefore another node.
     pub(crate) is_twin: bool,
-    /// Whether the peer understands receipts.
-    pub(crate) takes_receipts: bool,
     /// The short records and windows that the peer has asked for, in bytes.
     pub(crate) window: Option<u64>,
 }
@@ -90,8 +88,7 @@ struct Verified {
     peer: PeerId,
     public_key: PublicKey,
     muxer: Option<ProtocolId>,
-    takes_early_end: bool,
-    takes_receipts: bool,
+    is_septa: bool,
     is_twin: bool,
     window: Option<u64>,
 }
@@ -113,12 +110,10 @@ impl Handshake {
         Self::responder_with(credentials, expected, muxers, ephemeral)
     }
 
-    /// Announces that this end can handle a stream that ends before its protocol is agreed.
-    ///
-    /// Other implementations ignore this extension.
+    /// Announces that this end has Septa's extensions. Other implementations ignore that.
     #[must_use]
-    pub fn taking_early_end(mut self) -> Self {
-        self.takes_early_end = true;
+    pub fn as_septa(mut self) -> Self {
+        self.is_septa = true;
         self
     }
 
@@ -226,7 +221,7 @@ impl Handshake {
             credentials,
             expected,
             muxers,
-            takes_early_end: false,
+            is_septa: false,
             window: None,
             state,
             incoming: Vec::new(),
@@ -327,7 +322,7 @@ impl Handshake {
     }
 
     fn own_payload(&self, muxers: &[ProtocolId]) -> Vec<u8> {
-        let mut payload = self.credentials.payload_with(muxers, self.takes_early_end);
+        let mut payload = self.credentials.payload_with(muxers, self.is_septa);
         if let Some(window) = self.window {
             super::payload::append_window(&mut payload, window);
         }
@@ -366,8 +361,7 @@ impl Handshake {
             peer,
             public_key,
             muxer,
-            takes_early_end: payload.muxers.takes_early_end(),
-            takes_receipts: payload.muxers.takes_receipts,
+            is_septa: payload.muxers.is_septa,
             is_twin,
             window,
         })
@@ -383,14 +377,13 @@ impl Handshake {
 
 impl Verified {
     fn finished(self, handshake_hash: [u8; 32], sealer: Sealer, opener: Opener) -> State {
-        let Self { peer, public_key, muxer, takes_early_end, takes_receipts, is_twin, window } = self;
+        let Self { peer, public_key, muxer, is_septa, is_twin, window } = self;
         let finished = Finished {
             peer,
             public_key,
             handshake_hash,
             muxer,
-            takes_early_end,
-            takes_receipts,
+            is_septa,
             sealer,
             opener,
             is_twin,

@@ -35,10 +35,8 @@ pub(super) struct Payload<'a> {
 pub(super) struct MuxerList<'a> {
     names: Vec<&'a [u8]>,
     too_long: bool,
-    /// See [`EARLY_END`].
-    takes_early_end: bool,
-    /// See [`WITH_RECEIPTS`].
-    pub(super) takes_receipts: bool,
+    /// See [`SEPTA`].
+    pub(super) is_septa: bool,
     /// See [`WINDOW`].
     pub(super) window: Option<u64>,
 }
@@ -80,20 +78,12 @@ impl<'a> MuxerList<'a> {
                         self.too_long = true;
                     }
                 }
-                (EARLY_END, value) => {
-                    self.takes_early_end = true;
-                    self.takes_receipts = matches!(value, Value::Varint(WITH_RECEIPTS..));
-                }
+                (SEPTA, Value::Varint(SEPTA_VERSION..)) => self.is_septa = true,
                 (WINDOW, Value::Varint(window)) => self.window = Some(window),
                 _ => {}
             }
         }
         Ok(())
-    }
-
-    /// Whether the peer can handle the end of a stream together with its first data.
-    pub(super) fn takes_early_end(&self) -> bool {
-        self.takes_early_end
     }
 
     /// The muxer agreed on if `ours` is the initiator's list and this the responder's; see [`choose`].
@@ -132,14 +122,14 @@ pub(super) fn encode<'m>(
     identity_key: &[u8],
     signature: &[u8],
     muxers: impl IntoIterator<Item = &'m ProtocolId>,
-    takes_early_end: bool,
+    is_septa: bool,
 ) -> Vec<u8> {
     let mut extensions = Vec::with_capacity(USUAL_EXTENSIONS_LEN);
     for muxer in muxers {
         Writer::new(&mut extensions).string(STREAM_MUXERS, muxer.as_str());
     }
-    if takes_early_end {
-        Writer::new(&mut extensions).uint64(EARLY_END, WITH_RECEIPTS);
+    if is_septa {
+        Writer::new(&mut extensions).uint64(SEPTA, SEPTA_VERSION);
     }
     let fields = [identity_key.len(), signature.len(), extensions.len()];
     let mut out = Vec::with_capacity(fields.into_iter().fold(FIELD_HEADERS_LEN, usize::saturating_add));
@@ -168,12 +158,12 @@ const IDENTITY_SIG: u32 = 2;
 const EXTENSIONS: u32 = 4;
 // Fields of `NoiseExtensions`. Field 1 holds the WebTransport certificate hashes.
 const STREAM_MUXERS: u32 = 2;
-/// A Septa extension: the sender can handle a stream that ends before its protocol is agreed. js-libp2p handlers hang
-/// in that case, so without this flag a dialer waits for the answer, which costs a round trip per short request. Field
-/// numbers above 1024 are free for such use (noise-libp2p, noise extensions).
-const EARLY_END: u32 = 1057;
-/// From this value of [`EARLY_END`] on, the sender also understands receipts. Older releases send 1 and ignore the value.
-const WITH_RECEIPTS: u64 = 2;
+/// The sender is Septa. It understands receipts, and can handle a stream that ends before its protocol is agreed.
+/// js-libp2p handlers hang in that case, so without this field a dialer waits for the answer, which costs a round trip
+/// per short request. Field numbers above 1024 are free for such use (noise-libp2p, noise extensions).
+const SEPTA: u32 = 1057;
+/// The value of [`SEPTA`]. A peer with a lower value counts as another implementation.
+const SEPTA_VERSION: u64 = 2;
 /// A Septa extension: the sender has little memory. It asks for no more than this many bytes of plaintext in a record,
 /// and that each Yamux stream to it starts with this much credit. It still accepts a peer that ignores this.
 const WINDOW: u32 = 1058;

@@ -181,10 +181,8 @@ pub enum Event {
         channel_binding: [u8; 32],
         /// The agreed cipher suite.
         suite: CipherSuite,
-        /// Whether the peer can handle a stream that ends before its protocol is agreed.
-        takes_early_end: bool,
-        /// Whether the peer understands receipts.
-        takes_receipts: bool,
+        /// Whether the peer has announced Septa's extensions.
+        is_septa: bool,
     },
     /// [`Connection::accept`] has streams.
     Incoming,

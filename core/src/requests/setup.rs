@@ -11,8 +11,8 @@ use crate::{
 /// holding up the others.
 pub(super) const CHUNKS_PER_TURN: usize = 32;
 
-/// The default of `max_answering` in earlier releases, which refuse exchanges beyond it and their waiting streams.
-const EARLIER_MAX_ANSWERING: usize = 64;
+/// The exchanges that another implementation is assumed to answer at a time. It does not say when it has no room.
+const FOREIGN_MAX_ANSWERING: usize = 64;
 
 pub(super) struct Setup {
     pub(super) local: PeerId,
@@ -66,7 +66,7 @@ impl Setup {
     pub(super) fn safe_exchanges(&self) -> usize {
         let config = &self.options.config;
         let is_default = config.max_answering == Config::default().max_answering;
-        let answering = if is_default { EARLIER_MAX_ANSWERING } else { config.max_answering };
+        let answering = if is_default { FOREIGN_MAX_ANSWERING } else { config.max_answering };
         answering
             .saturating_add(self.options.max_waiting_streams)
             .min(config.max_pending)

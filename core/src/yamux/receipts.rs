@@ -1,6 +1,6 @@
 //! The frames before a GoAway that tell how much of each stream has arrived. Only Septa sends and reads them.
 //!
-//! They are pings with neither SYN nor ACK, which older releases ignore.
+//! They are pings with neither SYN nor ACK.
 
 use alloc::vec::Vec;
 

@@ -254,10 +254,6 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_unhandled()))
     }
 
-    pub(crate) fn takes_rejections(&self) -> bool {
-        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.takes_rejections()))
-    }
-
     pub(crate) fn is_closing(&self) -> bool {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| !core.is_open()))
     }

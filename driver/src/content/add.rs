@@ -42,11 +42,8 @@ impl Content {
     /// The node was shut down.
     pub async fn add_bytes(&self, bytes: impl Into<Bytes>) -> Result<ContentId, ContentError> {
         let _call = self.shared().begin_call()?;
-        self.add_in_memory(bytes.into(), Kind::File).await
-    }
-
-    /// The bytes of a folder are not checked.
-    pub(crate) async fn add_in_memory(&self, bytes: Bytes, kind: Kind) -> Result<ContentId, ContentError> {
+        let bytes = bytes.into();
+        let kind = Kind::File;
         let hash = move |_: &Shared| {
             let size = bytes.len() as u64;
             let list = HashList::of(kind, &bytes).ok_or(FetchError::TooLarge { size, max: MAX_SIZE })?;

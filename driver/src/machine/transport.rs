@@ -240,10 +240,6 @@ impl Transport for NodeTransport {
         self.shared(id)?.with_lock(|inner| inner.core().ok()?.stale_until(now))
     }
 
-    fn takes_rejections(&mut self, id: StreamId) -> bool {
-        self.stream(id).is_ok_and(|(stream, _)| stream.takes_rejections())
-    }
-
     fn is_closing(&mut self, id: StreamId) -> bool {
         self.stream(id).is_ok_and(|(stream, _)| stream.is_closing())
     }

@@ -52,7 +52,7 @@ pub struct Saved {
 pub struct Receiving {
     end: End<Receiver>,
     progress: Mutex<Progress>,
-    manifest: OnceLock<Option<Arc<Manifest>>>,
+    manifest: OnceLock<Arc<Manifest>>,
     fetch_timeout: Duration,
 }
 
@@ -70,7 +70,7 @@ impl Receiving {
         address: Option<Multiaddr>,
         config: Config,
     ) -> Result<Self, OfferError> {
-        let end = End::open(node, code, |now| Receiver::new(now, config, address).with_manifest()).await?;
+        let end = End::open(node, code, |now| Receiver::new(now, config, address)).await?;
         let fetch_timeout = end.with(|receiver| receiver.fetch_timeout());
         Ok(Self { end, progress: Mutex::default(), manifest: OnceLock::new(), fetch_timeout })
     }
@@ -121,14 +121,12 @@ impl Receiving {
     /// See [`find`](Self::find). Or the sender has left, or its list is invalid.
     pub async fn names(&self) -> Result<Vec<OsString>, OfferError> {
         let _call = self.end.begin_call()?;
-        Ok(match race(self.manifest(), async { Err(self.failure().await) }).await? {
-            None => vec![self.find().await?.name.into()],
-            Some(manifest) if !manifest.name().is_empty() => vec![native(manifest.name())],
-            Some(manifest) => {
-                let items = manifest.items()[1..].iter().filter(|item| item.kind != ItemKind::Special);
-                items.filter(|item| !item.path.contains(&b'/')).map(|item| native(&item.path)).collect()
-            }
-        })
+        let manifest = race(self.manifest(), async { Err(self.failure().await) }).await?;
+        if !manifest.name().is_empty() {
+            return Ok(vec![native(manifest.name())]);
+        }
+        let items = manifest.items()[1..].iter().filter(|item| item.kind != ItemKind::Special);
+        Ok(items.filter(|item| !item.path.contains(&b'/')).map(|item| native(&item.path)).collect())
     }
 
     /// [Saves](crate::content::Fetch::save) the offered file or folder as `path`, and tells the sender.
@@ -168,27 +166,19 @@ impl Receiving {
         self.end.gate.until(|gate| gate.inner().outcome().is_some()).await;
     }
 
-    /// Fetches the manifest, once. An older sender has none.
-    async fn manifest(&self) -> Result<Option<Arc<Manifest>>, OfferError> {
+    /// Fetches the manifest, once.
+    async fn manifest(&self) -> Result<Arc<Manifest>, OfferError> {
         if let Some(manifest) = self.manifest.get() {
             return Ok(manifest.clone());
         }
 
-        let announced = |receiver: &Receiver| {
-            let (sender, offer) = receiver.offer()?;
-            let manifest = receiver.manifest();
-            (manifest.is_some() || matches!(offer.stage, Stage::Ready { .. })).then_some((*sender, manifest))
-        };
-        let manifest = match self.end.wait(announced).await? {
-            (_, None) => None,
-            (sender, Some((id, size))) => {
-                let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
-                let report = |Progress { done, .. }| self.end.with(|receiver| receiver.set_progress(done, 0));
-                let bytes = fetch.progress(report).bytes().await?;
-                self.end.with(|receiver| receiver.set_progress(0, 0));
-                Some(Arc::new(Manifest::decode(&bytes).map_err(ContentError::Listing)?))
-            }
-        };
+        let (sender, (id, size)) = self.end.wait(|receiver| Some((receiver.offer()?.0, receiver.manifest()?))).await?;
+        let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
+        let report = |Progress { done, .. }| self.end.with(|receiver| receiver.set_progress(done, 0));
+        let bytes = fetch.progress(report).bytes().await?;
+        self.end.with(|receiver| receiver.set_progress(0, 0));
+
+        let manifest = Arc::new(Manifest::decode(&bytes).map_err(ContentError::Listing)?);
         Ok(self.manifest.get_or_init(|| manifest).clone())
     }
 
@@ -205,21 +195,15 @@ impl Receiving {
         let (sender, id, size) = self.end.wait(ready).await?;
         let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
         let (path, is_inside) = match destination {
-            Destination::As(path) => (path.to_owned(), false),
-            Destination::Inside(folder) if manifest.is_none() => (folder.join(self.find().await?.name), false),
-            Destination::Inside(folder) => (folder.to_owned(), true),
+            Destination::As(path) => (path, false),
+            Destination::Inside(folder) => (folder, true),
         };
-        let restoring = manifest.map(|manifest| Arc::new(Restoring { manifest, is_inside, outcome: OnceLock::new() }));
-        let info = fetch.progress(report).restore(&path, restoring.clone()).await?;
+        let kind = root_kind(&manifest);
+        let restoring = Arc::new(Restoring { manifest, is_inside, outcome: OnceLock::new() });
+        let info = fetch.progress(report).restore(path, Some(restoring.clone())).await?;
 
-        Ok(match restoring.as_deref().and_then(|it| Some((root_kind(&it.manifest), it.outcome.get()?.clone()))) {
-            Some((kind, (paths, differences))) => Saved { info: Info { kind, ..info }, paths, differences },
-            None => Saved {
-                info,
-                paths: vec![std::path::absolute(&path).unwrap_or(path)],
-                differences: vec![Difference::OutdatedSender],
-            },
-        })
+        let (paths, differences) = restoring.outcome.get().cloned().unwrap_or_default();
+        Ok(Saved { info: Info { kind, ..info }, paths, differences })
     }
 
     /// Waits until the receiver has given up.

@@ -10,7 +10,7 @@ use std::{
 use septa_core::PeerId;
 use septa_mesh::{
     folder::{ItemKind, MAX_NAME_LEN},
-    offer::{Code, Notice, Offer, Outcome, Sender, Stage, UPDATE_NOTICE},
+    offer::{Code, Notice, Offer, Outcome, Sender, Stage},
 };
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     error::OfferError,
 };
 use crate::{
-    content::{ContentError, Info, Kind, Progress, Selection},
+    content::{ContentError, Info, Progress, Selection},
     node::Node,
 };
 
@@ -118,7 +118,6 @@ impl Sending {
         let files = content.scan(selection).await?;
         let changed = || ContentError::Changed(path.clone());
         let manifest = files.scanned.manifest.clone();
-        let is_file = files.kind == Kind::File;
         let special = manifest.items().iter().filter(|item| item.kind == ItemKind::Special);
         self.left_out.get_or_init(|| special.map(|item| String::from_utf8_lossy(&item.path).into()).collect());
 
@@ -126,8 +125,7 @@ impl Sending {
         let encoded = manifest.encode();
         let size = encoded.len() as u64;
         let manifest_id = content.add_bytes(encoded).await?;
-        content.add_in_memory(UPDATE_NOTICE.into(), Kind::Folder).await?;
-        self.end.with(|sender| sender.set_manifest(manifest_id, size, is_file && kind == Kind::Folder));
+        self.end.with(|sender| sender.set_manifest(manifest_id, size));
 
         let report = |Progress { done, total, .. }| self.set_stage(Stage::Hashing { done, total });
         let source = content.add_scanned(files, false, report).await?;

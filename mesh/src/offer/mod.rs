@@ -14,4 +14,4 @@ pub(crate) mod wire;
 pub use code::{Code, InvalidCode};
 pub use receiver::{Config, Receiver, SenderError};
 pub use sender::{LIFETIME, MAX_RECEIVERS, Notice, Outcome, Sender};
-pub use wire::{Offer, PROTOCOL, Reason, Stage, UPDATE_NOTICE};
+pub use wire::{Offer, PROTOCOL, Reason, Stage};

@@ -94,8 +94,6 @@ pub struct Receiver {
     done: u64,
     /// The report that ends the transfer.
     last_report: Option<Report>,
-    /// False unless it was asked for, and once the sender has shown that it has none.
-    reads_manifests: bool,
     manifest: Option<(ContentId, u64)>,
     fetched: u64,
     is_cut: bool,
@@ -133,7 +131,6 @@ impl Receiver {
             offer: None,
             done: 0,
             last_report: None,
-            reads_manifests: false,
             manifest: None,
             fetched: 0,
             is_cut: false,
@@ -146,18 +143,12 @@ impl Receiver {
         }
     }
 
-    /// Asks the sender for a [`Manifest`](crate::folder::Manifest). The caller must then save the content by it.
-    #[must_use]
-    pub fn with_manifest(self) -> Self {
-        Self { reads_manifests: true, ..self }
-    }
-
     /// Returns the [timeout](crate::content::Request::patience) for fetches from the sender.
     pub fn fetch_timeout(&self) -> Duration {
         self.config.patience.saturating_add(EXTRA_FETCH_TIME)
     }
 
-    /// Returns the id and the size of the manifest. If there is none when the offer is ready, none will come.
+    /// Returns the id and the size of the [`Manifest`](crate::folder::Manifest), by which the caller saves the content.
     pub fn manifest(&self) -> Option<(ContentId, u64)> {
         self.manifest
     }
@@ -194,9 +185,9 @@ impl Receiver {
         self.due.clone_from(&self.candidates);
     }
 
-    /// Tries for a second to tell the sender why this end leaves. Only a sender that has manifests can be told.
+    /// Tries for a second to tell the sender why this end leaves.
     pub fn give_up(&mut self, reason: Reason) {
-        if self.reads_manifests && self.offer.is_some() {
+        if self.offer.is_some() {
             self.last_report = Some(Report::GaveUp(reason));
             self.due.clone_from(&self.candidates);
         } else {
@@ -212,7 +203,7 @@ impl Receiver {
     }
 
     fn report(&self) -> Report {
-        self.last_report.unwrap_or(if self.reads_manifests { Report::Asks(self.done) } else { Report::Has(self.done) })
+        self.last_report.unwrap_or(Report::Has(self.done))
     }
 
     fn interval(&self) -> Duration {
@@ -233,12 +224,7 @@ impl Receiver {
                 self.silence = Duration::ZERO;
                 self.is_cut = false;
                 self.next_tick = self.next_tick.min(now.saturating_add(self.interval()));
-                match manifest {
-                    Some(manifest) => self.manifest = manifest.filter(|_| self.reads_manifests),
-                    // That sender has taken the marked number for the progress, so it is corrected at once.
-                    None if mem::take(&mut self.reads_manifests) => _ = self.due.insert(peer),
-                    None => {}
-                }
+                self.manifest = manifest;
 
                 if self.last_report.is_some() {
                     self.due.insert(peer);

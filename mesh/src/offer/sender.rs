@@ -13,11 +13,8 @@ use septa_core::{
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
 };
 
-use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage, UPDATE_NOTICE};
-use crate::{
-    folder::portable_name,
-    hash::{ContentId, HashList, Kind},
-};
+use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage};
+use crate::{folder::portable_name, hash::ContentId};
 
 /// Time after which no new receiver is answered. Bounds the time for guessing the code.
 pub const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
@@ -43,8 +40,6 @@ pub struct Sender {
     next_tick: Instant,
     redials: Vec<PeerId>,
     manifest: Option<(ContentId, u64)>,
-    /// Replaces `Ready` for a receiver that reads no manifests, if the content means nothing without one.
-    substitute: Option<Stage>,
     /// At most [`MAX_RECEIVERS`]; further ones are dropped.
     notices: VecDeque<Notice>,
     had_receiver: bool,
@@ -69,10 +64,6 @@ enum Phase {
 pub enum Notice {
     /// It has given up. The offer stays valid.
     GaveUp(Reason),
-    /// It reads no manifests, so it gets the files without their permissions and times.
-    Outdated,
-    /// It reads no manifests, and so cannot take this offer. It was told to update.
-    TooOld,
     /// It has saved everything.
     Saved,
 }
@@ -92,8 +83,6 @@ struct Entry {
     is_connected: bool,
     /// Ticks since its last request.
     silence: u8,
-    /// Whether a notice has reported its version.
-    is_noted: bool,
 }
 
 impl Sender {
@@ -107,7 +96,6 @@ impl Sender {
             next_tick: now,
             redials: Vec::new(),
             manifest: None,
-            substitute: None,
             notices: VecDeque::new(),
             had_receiver: false,
             phase: Phase::Offering,
@@ -153,13 +141,8 @@ impl Sender {
     }
 
     /// Names the content that is the offer's [`Manifest`](crate::folder::Manifest). Call it before the offer is ready.
-    ///
-    /// `is_required` if the content is neither one file nor a folder with a listing. Receivers that read no manifests
-    /// are then offered [`UPDATE_NOTICE`], which the caller serves as a folder.
-    pub fn set_manifest(&mut self, id: ContentId, size: u64, is_required: bool) {
-        let notice = HashList::of(Kind::Folder, UPDATE_NOTICE).filter(|_| is_required);
+    pub fn set_manifest(&mut self, id: ContentId, size: u64) {
         self.manifest = Some((id, size));
-        self.substitute = notice.map(|list| Stage::Ready { id: list.id(), size: list.layout().size() });
     }
 
     /// Returns the oldest notice that was not taken.
@@ -206,30 +189,20 @@ impl Exchange for Sender {
             return Ok(Reply::Never);
         }
 
-        let mut offer = self.offer.clone();
-        let reads_manifests = matches!(report, Report::Asks(_));
-        match (report, offer.stage) {
+        match (report, self.offer.stage) {
             (Report::Saved, Stage::Ready { .. }) => {
                 self.is_delivered = true;
                 self.note(Notice::Saved);
             }
             (Report::GaveUp(reason), _) => self.note(Notice::GaveUp(reason)),
-            (
-                Report::Has(done) | Report::Asks(done),
-                Stage::Hashing { total: size, .. } | Stage::Ready { size, .. },
-            ) => {
-                let is_noted = !reads_manifests && self.manifest.is_some();
-                if is_noted && known.is_none_or(|entry| !entry.is_noted) {
-                    self.note(if self.substitute.is_some() { Notice::TooOld } else { Notice::Outdated });
-                }
-                self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0, is_noted });
+            (Report::Has(done), Stage::Hashing { total: size, .. } | Stage::Ready { size, .. }) => {
+                self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0 });
                 self.had_receiver = true;
-                offer.stage = self.substitute.filter(|_| !reads_manifests).unwrap_or(offer.stage);
             }
             _ => {}
         }
         self.advance_phase(now);
-        Ok(Reply::Now(Response { offer, manifest: reads_manifests.then_some(self.manifest) }.encode()))
+        Ok(Reply::Now(Response { offer: self.offer.clone(), manifest: self.manifest }.encode()))
     }
 }
 

@@ -18,9 +18,10 @@ use crate::hash::{ContentId, MAX_SIZE};
 
 const START: Instant = Instant::EPOCH;
 const READY: Stage = Stage::Ready { id: ContentId::from_bytes([7; 32]), size: 100 };
+const MANIFEST: (ContentId, u64) = (ContentId::from_bytes([8; 32]), 8);
 
 fn offer(name: &str, stage: Stage) -> Bytes {
-    Offer { name: name.into(), stage }.encode()
+    Response { offer: Offer { name: name.into(), stage }, manifest: Some(MANIFEST) }.encode()
 }
 
 /// A receiver that is connected to the peers 0 and 1.
@@ -45,6 +46,7 @@ fn run(receiver: &mut Receiver, seconds: u64, response: Result<Bytes, Failure>) 
 
 fn sender() -> Sender {
     let mut sender = Sender::new(START, "a");
+    sender.set_manifest(MANIFEST.0, MANIFEST.1);
     sender.set_stage(READY);
     sender
 }
@@ -172,15 +174,14 @@ fn a_full_or_expired_sender_answers_only_the_receivers_that_it_has() {
     );
 }
 
-/// Passes the requests of a receiver to a sender, or to one of commit 50724da2 if there is none. Returns them.
-fn talk(receiver: &mut Receiver, mut sender: Option<&mut Sender>) -> Vec<Report> {
+/// Passes the requests of a receiver to a sender, and returns them.
+fn talk(receiver: &mut Receiver, sender: &mut Sender) -> Vec<Report> {
     let mut reports = Vec::new();
     while let Some(request) = receiver.poll_question(START) {
-        let response = match &mut sender {
-            _ if request.to != peer_id(1) => continue,
-            Some(sender) => sender.handle_question(START, &peer_id(0), Inquiry::numbered(0), request.body.clone()),
-            None => Ok(Reply::Now(offer("a", READY))),
-        };
+        if request.to != peer_id(1) {
+            continue;
+        }
+        let response = sender.handle_question(START, &peer_id(0), Inquiry::numbered(0), request.body.clone());
         let Ok(Reply::Now(response)) = response else { panic!("{response:?}") };
         receiver.handle_answer(START, request.id, Ok(response)).unwrap();
         reports.extend(Report::decode(&request.body));
@@ -190,25 +191,24 @@ fn talk(receiver: &mut Receiver, mut sender: Option<&mut Sender>) -> Vec<Report>
 
 #[test]
 fn a_receiver_learns_of_the_manifest_and_tells_why_it_gives_up() {
-    let (receiver, sender) = (&mut receiver(None).with_manifest(), &mut sender());
-    sender.set_manifest(ContentId::of(b"manifest"), 8, true);
-    assert_eq!(talk(receiver, Some(sender)), [Report::Asks(0)]);
-    assert_eq!(
-        (receiver.manifest(), receiver.offer().unwrap().1.stage),
-        (Some((ContentId::of(b"manifest"), 8)), READY)
-    );
+    let (receiver, sender) = (&mut receiver(None), &mut sender());
+    assert_eq!(talk(receiver, sender), [Report::Has(0)]);
+    assert_eq!((receiver.manifest(), receiver.offer().unwrap().1.stage), (Some(MANIFEST), READY));
     receiver.give_up(Reason::DiskFull);
-    talk(receiver, Some(sender));
+    talk(receiver, sender);
     assert_eq!((receiver.outcome(), sender.poll_notice()), (Some(&Ok(())), Some(Notice::GaveUp(Reason::DiskFull))));
     assert_eq!((sender.receivers().count(), sender.outcome()), (0, None));
 }
 
 #[test]
-fn an_old_sender_gets_no_request_that_it_would_refuse() {
-    let receiver = &mut receiver(None).with_manifest();
-    assert_eq!(talk(receiver, None), [Report::Asks(0), Report::Has(0)]);
-    receiver.give_up(Reason::Exists);
-    assert_eq!((talk(receiver, None), receiver.outcome()), (Vec::new(), Some(&Ok(()))));
+fn an_offer_that_is_ready_without_a_manifest_is_invalid() {
+    let response = Response { offer: Offer { name: "a".into(), stage: READY }, manifest: None };
+    assert_eq!(run(&mut receiver(None), 1, Ok(response.encode())), Some(Err(SenderError::Invalid)));
+}
+
+#[test]
+fn a_request_has_the_bit_for_which_a_released_sender_names_its_manifest() {
+    assert_eq!(Report::Has(5).encode()[..], [0, 0x80, 0, 0, 0, 0, 0, 0, 5]);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn notices_and_the_size_of_a_manifest_are_bounded() {
     assert_eq!(iter::from_fn(|| sender.poll_notice()).count(), MAX_RECEIVERS);
     let max = crate::folder::Manifest::MAX_LEN as u64;
     let is_read = |size| {
-        let response = Response { offer: sender.offer().clone(), manifest: Some(Some((ContentId::of(b""), size))) };
+        let response = Response { offer: sender.offer().clone(), manifest: Some((ContentId::of(b""), size)) };
         Response::decode(&response.encode()) == Some(response)
     };
     assert_eq!([max, max + 1].map(is_read), [true, false]);
@@ -238,10 +238,10 @@ fn a_sender_gives_its_receivers_time_to_learn_of_the_end() {
         [(Stage::Withdrawn, false, 1000), (Stage::Changed, true, 1000), (Stage::Changed, false, 5000)]
     {
         let mut sender = sender();
-        answers(&mut sender, 0, Report::Asks(0));
+        answers(&mut sender, 0, Report::Has(0));
         sender.end(START, stage);
         if is_told {
-            answers(&mut sender, 0, Report::Asks(0));
+            answers(&mut sender, 0, Report::Has(0));
         }
 
         let mut now = START;
@@ -255,9 +255,8 @@ fn a_sender_gives_its_receivers_time_to_learn_of_the_end() {
 
 #[test]
 fn a_receiver_that_gives_up_waits_a_second_for_a_silent_sender() {
-    let mut receiver = receiver(None).with_manifest();
-    let response = Response { offer: Offer { name: "a".into(), stage: READY }, manifest: Some(None) };
-    run(&mut receiver, 1, Ok(response.encode()));
+    let mut receiver = receiver(None);
+    run(&mut receiver, 1, Ok(offer("a", READY)));
 
     receiver.give_up(Reason::Interrupted);
     receiver.poll_question(at(2000)).unwrap();

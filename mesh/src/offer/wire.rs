@@ -13,13 +13,7 @@ use crate::{
 /// The protocol of an offer.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/offer/1.0.0");
 
-/// The content for a receiver of commit 50724da2 that cannot take an offer: a listing with one path, which it refuses.
-///
-/// That receiver prints the path. It drops the advice from its own error for a later version, and shows no other text.
-pub const UPDATE_NOTICE: &[u8] =
-    b"\x01\0\0\0\x57\0\0\0\0\0\0\0\0\0\0\x47update septa to receive this offer: it needs a newer version than yours";
-
-/// Marks the number in a request. A sender of commit 50724da2 ignores it, but refuses a request of any new kind.
+/// Set in the number of a request. A sender of 0.1.2 names its manifest only then.
 const READS_MANIFESTS: u64 = 1 << 63;
 
 pub(super) fn limits() -> Limits {
@@ -90,8 +84,6 @@ const REASONS: [Reason; 5] =
 pub(crate) enum Report {
     /// It has this many bytes.
     Has(u64),
-    /// Like `Has`, and it asks for the manifest.
-    Asks(u64),
     Saved,
     GaveUp(Reason),
 }
@@ -99,8 +91,7 @@ pub(crate) enum Report {
 impl Report {
     pub(crate) fn encode(self) -> Bytes {
         match self {
-            Self::Has(done) => [&[0][..], &done.to_be_bytes()].concat().into(),
-            Self::Asks(done) => Self::Has(done | READS_MANIFESTS).encode(),
+            Self::Has(done) => [&[0][..], &(done | READS_MANIFESTS).to_be_bytes()].concat().into(),
             Self::Saved => Bytes::from_static(&[1]),
             Self::GaveUp(reason) => Bytes::copy_from_slice(&[2, reason as u8]),
         }
@@ -108,10 +99,7 @@ impl Report {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         match bytes {
-            [0, done @ ..] => Some(match u64::from_be_bytes(done.try_into().ok()?) {
-                done @ ..READS_MANIFESTS => Self::Has(done),
-                done => Self::Asks(done & !READS_MANIFESTS),
-            }),
+            [0, done @ ..] => Some(Self::Has(u64::from_be_bytes(done.try_into().ok()?) & !READS_MANIFESTS)),
             [1] => Some(Self::Saved),
             [2, number] => {
                 Some(Self::GaveUp(REASONS.into_iter().find(|it| *it as u8 == *number).unwrap_or(Reason::Other)))
@@ -125,33 +113,33 @@ impl Report {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Response {
     pub(crate) offer: Offer,
-    /// `Some` in the response to [`Report::Asks`], unless the sender is of commit 50724da2. It holds the id and the
-    /// size of the manifest once there is one.
-    pub(crate) manifest: Option<Option<(ContentId, u64)>>,
+    /// The id and the size of the manifest, once there is one. An offer that is ready has it.
+    pub(crate) manifest: Option<(ContentId, u64)>,
 }
 
 impl Response {
     pub(crate) fn encode(&self) -> Bytes {
         let offer = self.offer.encode();
         match self.manifest {
-            None => offer,
-            Some(None) => [&[4], &offer[..]].concat().into(),
-            Some(Some((id, size))) => [&[5][..], id.as_bytes(), &size.to_be_bytes(), &offer].concat().into(),
+            None => [&[4], &offer[..]].concat().into(),
+            Some((id, size)) => [&[5][..], id.as_bytes(), &size.to_be_bytes(), &offer].concat().into(),
         }
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (manifest, rest) = match bytes {
-            [4, rest @ ..] => (Some(None), rest),
+            [4, rest @ ..] => (None, rest),
             [5, rest @ ..] => {
                 let mut rest = rest;
                 let id = ContentId::from_bytes(take(&mut rest)?);
                 let size = take_size(&mut rest).filter(|size| *size <= Manifest::MAX_LEN as u64)?;
-                (Some(Some((id, size))), rest)
+                (Some((id, size)), rest)
             }
-            _ => (None, bytes),
+            _ => return None,
         };
-        Some(Self { offer: Offer::decode(rest)?, manifest })
+        let offer = Offer::decode(rest)?;
+        let lacks_manifest = manifest.is_none() && matches!(offer.stage, Stage::Ready { .. });
+        (!lacks_manifest).then_some(Self { offer, manifest })
     }
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     let _project = lock_project().await;
     let (old, has_names) = (LockFile::read()?, !args.packages.is_empty());
     if let Some(old) = &old {
-        // Resolving catches up itself. A node of an earlier version refuses this call, and any other failure recurs.
+        // Resolving catches up itself. A failure recurs in the calls below.
         let _ = link.call(Action::Prepare { registries: old.registries(), catches_up: !has_names }).await;
     }
     let missing = || Failure::usage("there is no septa.lock here; name a package, as in septa get alice/tool@1");

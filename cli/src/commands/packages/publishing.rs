@@ -56,8 +56,6 @@ pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, out
 }
 
 /// Returns a warning if the release has other metadata than was asked for, because it existed before.
-///
-/// The command compares them, because the running node can be of an earlier version.
 fn ignored_metadata(asked: &Publication, release: &Listed) -> Option<String> {
     let mut kept = Package::new(asked.name.0.clone(), asked.version.0.clone());
     kept.words.clone_from(&release.words);

@@ -159,10 +159,6 @@ impl Screen {
                     self.is_delivered = true;
                     continue;
                 }
-                Notice::TooOld => ("outdated", "A receiver cannot take this offer, and must update septa.".into()),
-                Notice::Outdated => {
-                    ("outdated", "A receiver has an older septa, which drops permissions and times.".into())
-                }
                 _ => continue,
             };
             self.bar.clear();

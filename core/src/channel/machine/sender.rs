@@ -511,7 +511,7 @@ impl Sender {
             self.last_bytes.get_or_insert(self.outbox.unsent_bytes());
         } else if self.link.format != turn.setup.format
             && self.session.is_some()
-            && turn.io.transport.takes_rejections(stream)
+            && turn.io.transport.is_septa(stream.connection)
         {
             // Only a greeting names the format.
             return Some(End::Moved);

@@ -41,8 +41,8 @@ struct Session {
     sealed_messages: u64,
     /// The code of the format that the sender has named.
     format: u8,
-    /// Whether the sender understands the rejection of single messages.
-    takes_rejections: bool,
+    /// Whether the sender is Septa, and so understands the rejection of single messages.
+    is_septa: bool,
     /// Boxed, because there are usually none.
     rejections: Option<Box<Rejections>>,
 }
@@ -85,7 +85,7 @@ impl Sessions {
                 sealed: Vec::new(),
                 sealed_messages: 0,
                 format: UNDECLARED,
-                takes_rejections: false,
+                is_septa: false,
                 rejections: None,
             },
         };
@@ -93,10 +93,10 @@ impl Sessions {
     }
 
     /// Notes what is known of the sender once it has greeted.
-    pub(super) fn describe(&mut self, key: &SessionKey, format: u8, takes_rejections: bool) {
+    pub(super) fn describe(&mut self, key: &SessionKey, format: u8, is_septa: bool) {
         if let Some(session) = self.table.get_mut(key) {
             session.format = format;
-            session.takes_rejections |= takes_rejections;
+            session.is_septa |= is_septa;
         }
     }
 
@@ -109,7 +109,7 @@ impl Sessions {
     #[cfg(feature = "typed")]
     pub(super) fn reject_last(&mut self, key: &SessionKey, inboxes: &Inboxes<StreamId>) -> bool {
         let Some(Receipt { taken, .. }) = self.receipt(key, inboxes) else { return false };
-        let Some(session) = self.table.get_mut(key).filter(|session| session.takes_rejections) else { return false };
+        let Some(session) = self.table.get_mut(key).filter(|session| session.is_septa) else { return false };
         let max_runs = match session.link {
             _ if self.max_idle.is_some() => rejections::MAX_BOUNDED_RUNS,
             Link::Stream(_) => rejections::MAX_RUNS,

@@ -38,9 +38,8 @@ impl Channel {
     ///
     /// A message that is not a `T`, or was sent in another format, is skipped. This node reports
     /// [`Undecodable`](crate::node::Event::Undecodable). The sender's node reports
-    /// [`Undelivered`](crate::node::Event::Undelivered), and [hands the message back](Self::take_returned). A sender
-    /// with an older release also gets back the other messages that it has in flight. In a protocol without
-    /// acknowledgements, the format is not checked and the sender is not told.
+    /// [`Undelivered`](crate::node::Event::Undelivered), and [hands the message back](Self::take_returned). In a protocol
+    /// without acknowledgements, the format is not checked and the sender is not told.
     ///
     /// It skips [`Received::Lost`](super::Received::Lost), because `Undelivered` reports each loss.
     pub fn recv_as<T: DeserializeOwned>(&mut self, format: Format) -> Option<(PeerId, T)> {

@@ -26,7 +26,7 @@ impl Streams {
     pub(in crate::connection) fn awaits_reader(&self) -> bool {
         // The window of go-libp2p can have grown, so the credit that is left does not show whether it will grant more.
         let may_grant = || self.session.yamux().is_some_and(yamux::Session::awaits_reader);
-        !self.takes_early_end && (may_grant() || self.endangers_reader())
+        !self.is_septa && (may_grant() || self.endangers_reader())
     }
 
     /// Whether a close can make the peer drop the application's finished output unread. Looks at every stream.
@@ -36,7 +36,7 @@ impl Streams {
 
     /// The streams with such output.
     pub(super) fn endangered(&self) -> Vec<StreamId> {
-        if self.takes_early_end {
+        if self.is_septa {
             return Vec::new();
         }
 
@@ -60,13 +60,13 @@ impl Streams {
 
     /// Returns the code for the GoAway of a graceful close with `code`.
     pub(in crate::connection) fn go_away_code(&self, code: u32) -> u32 {
-        let is_at_stake = !self.takes_early_end && self.session.yamux().is_some_and(yamux::Session::has_half_closed);
+        let is_at_stake = !self.is_septa && self.session.yamux().is_some_and(yamux::Session::has_half_closed);
         if is_at_stake && !BLAMING_CODES.contains(&code) { connection::NO_ERROR } else { code }
     }
 
     /// Returns the application's streams that need a reset before the GoAway, so that the peer sees them as cut.
     pub(in crate::connection) fn cut_streams(&self) -> Vec<StreamId> {
-        let Some(session) = self.session.yamux().filter(|_| !self.takes_early_end) else { return Vec::new() };
+        let Some(session) = self.session.yamux().filter(|_| !self.is_septa) else { return Vec::new() };
         let purpose = |id: &StreamId| self.entries.get(id).map_or(session.purpose(*id), |entry| entry.purpose);
         session.without_fin().filter(|id| purpose(id).is_of_application()).collect()
     }

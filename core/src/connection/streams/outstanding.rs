@@ -219,7 +219,7 @@ impl Streams {
         }
 
         // Only Septa is known to keep the request after a reset.
-        let can_cancel = self.takes_receipts && !self.lost && self.session.is_receiving(id);
+        let can_cancel = self.is_septa && !self.lost && self.session.is_receiving(id);
         if can_cancel && entry.finished && entry.is_download() && !entry.is_of_machine {
             // The peer's reset in return is no rejection.
             if self.session.purpose(id) == Purpose::Unsolicited {
@@ -254,7 +254,7 @@ impl Streams {
         }
 
         // Only Septa is known to keep unread data after a reset, and only of a stream that it has accepted.
-        let keeps_unread = self.takes_early_end && entry.is_agreed();
+        let keeps_unread = self.is_septa && entry.is_agreed();
         if !keeps_unread && self.session.is_receiving(id) {
             return true;
         }

@@ -104,7 +104,7 @@ impl Entry {
 impl Streams {
     /// Returns the receipts for a close that is sent now. Those that can show a loss come first.
     pub(in crate::connection) fn receipts(&mut self) -> Vec<Receipt> {
-        if !self.takes_receipts {
+        if !self.is_septa {
             return Vec::new();
         }
         // This takes QUIC's last input, which can complete an upload.
@@ -213,7 +213,7 @@ impl Streams {
 
     /// Returns the code for an inbound stream that the application drops unfinished.
     pub(super) fn code_of_drop(&mut self, id: StreamId) -> Option<u32> {
-        let entry = self.entries.get(&id).filter(|entry| self.takes_receipts && entry.purpose == Purpose::Expected)?;
+        let entry = self.entries.get(&id).filter(|entry| self.is_septa && entry.purpose == Purpose::Expected)?;
         match self.session.peek(id) {
             Ok([_, ..]) => Some(codes::stream::UNREAD),
             Ok([]) | Err(ReadError::Blocked) if entry.has_buffered_input => Some(codes::stream::UNREAD),
@@ -224,7 +224,7 @@ impl Streams {
 
     /// Returns the code for an inbound stream that a machine gives up. A close repeats it, because it can overtake the reset.
     pub(in crate::connection) fn code_of_abandon(&mut self, id: StreamId) -> u32 {
-        if let Some(stats) = self.session.stream_stats(id).filter(|_| self.takes_receipts) {
+        if let Some(stats) = self.session.stream_stats(id).filter(|_| self.is_septa) {
             let receipt = Receipt { stream: id.get(), len: wrapped(stats.bytes_received) };
             self.abandoned.push_latest(receipt, MAX_ABANDONED, |_, _| false);
         }
@@ -233,7 +233,7 @@ impl Streams {
 
     /// Returns the code for the reset of a stream whose reader gives it up.
     pub(super) fn receipt_code(&self, id: StreamId) -> u32 {
-        let stats = self.session.stream_stats(id).filter(|_| self.takes_receipts);
+        let stats = self.session.stream_stats(id).filter(|_| self.is_septa);
         stats.map_or(codes::stream::NO_ERROR, |stats| codes::stream::receipt(stats.bytes_received))
     }
 }

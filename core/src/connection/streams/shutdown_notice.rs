@@ -13,7 +13,7 @@ impl Streams {
     /// Sends the notice, unless no stream can be opened. The node repeats it.
     #[cold]
     pub(in crate::connection) fn send_shutdown_notice(&mut self, cx: &mut Context<'_>) {
-        if !self.takes_early_end || self.draining.is_some() {
+        if !self.is_septa || self.draining.is_some() {
             return;
         }
         if let Ok(id) = self.open_internal(Negotiation::Dialer(Dialer::optimistic(SHUTDOWN_NOTICE)), cx) {

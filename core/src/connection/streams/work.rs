@@ -136,7 +136,7 @@ impl Streams {
     /// Whether an outbound stream has failed before the peer's application could see it.
     pub(in crate::connection) fn is_unhandled(&self, id: StreamId) -> bool {
         // Other implementations use the same codes, but promise nothing by them.
-        let Some(entry) = self.entries.get(&id).filter(|_| self.takes_early_end) else { return false };
+        let Some(entry) = self.entries.get(&id).filter(|_| self.is_septa) else { return false };
         match (&entry.state, &self.session) {
             (EntryState::Refused(RefuseReason::Reset(NOT_HANDLED | SHUTDOWN)), _) => true,
             (EntryState::Refused(RefuseReason::Reset(RESOURCE_LIMIT)), Mux::Yamux(_)) => true,

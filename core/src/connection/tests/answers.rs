@@ -60,7 +60,7 @@ fn a_dialer_that_waits_is_answered_at_once() {
 #[test]
 fn the_end_of_the_dialers_half_follows_the_answer() {
     let mut pair = open_pair();
-    pair.dialer.connection.any_streams().unwrap().forget_early_end();
+    pair.dialer.connection.any_streams().unwrap().treat_as_foreign();
     let now = pair.now;
     let id = pair.dialer.connection.open(now, &[ECHO]).unwrap();
     pair.dialer.connection.stream(id).finish().unwrap();
@@ -82,7 +82,7 @@ fn the_end_of_the_dialers_half_follows_the_answer() {
 #[test]
 fn a_reader_that_finds_no_more_lets_the_answer_leave_and_with_it_the_dialers_end() {
     let mut pair = open_pair();
-    pair.dialer.connection.any_streams().unwrap().forget_early_end();
+    pair.dialer.connection.any_streams().unwrap().treat_as_foreign();
     let now = pair.now;
     let id = pair.dialer.connection.open(now, &[ECHO]).unwrap();
     pair.dialer.connection.stream(id).write(b"all").unwrap();

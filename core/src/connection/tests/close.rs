@@ -45,7 +45,7 @@ fn a_close_lets_other_implementations_read_a_long_stream_first() {
     ] {
         let mut pair = open_pair();
         if !is_septa {
-            pair.dialer.connection.any_streams().unwrap().forget_early_end();
+            pair.dialer.connection.any_streams().unwrap().treat_as_foreign();
         }
         let id = open_stream(&mut pair, End::Dialer);
         assert_eq!(pair.dialer.connection.stream(id).write(&pseudo_random(len, 3)), Ok(len));

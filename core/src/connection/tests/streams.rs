@@ -8,7 +8,7 @@ use crate::{multistream, testing::RawPeer};
 #[test]
 fn a_stream_carries_bytes_both_ways_and_ends_in_two_halves() {
     let mut pair = open_pair();
-    pair.dialer.connection.any_streams().unwrap().forget_early_end();
+    pair.dialer.connection.any_streams().unwrap().treat_as_foreign();
     let now = pair.now;
     let id = pair.dialer.connection.open(now, &[ECHO]).unwrap();
     assert_eq!(pair.dialer.connection.stream(id).write(b"question"), Ok(8));
@@ -268,7 +268,7 @@ fn a_released_stream_is_reset_unless_both_halves_are_over() {
 #[test]
 fn data_sent_and_forgotten_arrives_although_the_sender_did_not_wait_for_the_answer() {
     let mut pair = open_pair();
-    pair.dialer.connection.any_streams().unwrap().forget_early_end();
+    pair.dialer.connection.any_streams().unwrap().treat_as_foreign();
     let now = pair.now;
     let id = pair.dialer.connection.open(now, &[ECHO]).unwrap();
     let mut stream = pair.dialer.connection.stream(id);

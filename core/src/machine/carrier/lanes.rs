@@ -266,9 +266,9 @@ impl Lanes {
         let Some(lane) = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer)) else {
             return self.parked.insert(cx, id, stream);
         };
-        // The peer has not noticed the move, and would write to the stream. Only once, since an older release tries
-        // again at once, and soon gives up.
-        if lane.left == Some(stream.connection) && cx.transport.takes_rejections(stream) {
+        // The peer has not noticed the move, and would write to the stream. Only once, because the peer can
+        // have reasons to stay on that connection.
+        if lane.left == Some(stream.connection) && cx.transport.is_septa(stream.connection) {
             lane.left = None;
             return cx.transport.release(stream, Some(SUPPLANTED));
         }
@@ -286,7 +286,7 @@ impl Lanes {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
         }
-        if lane.protocol.is_some() && !cx.transport.takes_rejections(stream) {
+        if lane.protocol.is_some() && !cx.transport.is_septa(stream.connection) {
             machine.handle_foreign_stream(cx.now, peer);
         }
 

@@ -108,7 +108,7 @@ impl BanReason {
         })
     }
 
-    /// Returns `Manual` or `Score`, which are all that existing programs and earlier releases know.
+    /// Returns `Manual` or `Score`, the two reasons of the stored format. The cause is a field of its own.
     pub(in crate::node) fn without_cause(self) -> Self {
         if self == Self::Manual { self } else { Self::Score }
     }

@@ -41,8 +41,6 @@ pub enum Difference {
     LeftOut(PathBuf),
     /// The file system has refused the permissions or the time of this entry, and possibly of others.
     NoAttributes(PathBuf),
-    /// The sender is of commit 50724da2, and tells neither permissions nor times.
-    OutdatedSender,
 }
 
 /// The saving of an offer.
@@ -213,7 +211,6 @@ impl fmt::Display for Difference {
             Self::LinkAsFile(path) => write!(f, "{path:?} is a file with the target of a link, since links fail here"),
             Self::LeftOut(path) => write!(f, "{path:?} is left out, because it is a socket, pipe or device"),
             Self::NoAttributes(path) => write!(f, "this file system refuses permissions or times, as of {path:?}"),
-            Self::OutdatedSender => f.write_str("the sender has an older septa, which drops permissions and times"),
         }
     }
 }

@@ -4,12 +4,10 @@ use std::os::unix::fs::symlink;
 
 use futures_util::future::join;
 use septa_core::group::ExchangeGate;
-use septa_driver::offer::{
-    Code, Config, Destination, Difference, Notice, OfferError, Receiving, Saved, Sending, Stage,
-};
+use septa_driver::offer::{Code, Config, Destination, Difference, OfferError, Receiving, Saved, Sending, Stage};
 use septa_mesh::{
     folder::{Item, ItemKind, MAX_FILES, Manifest},
-    offer::{Receiver, Sender},
+    offer::Sender,
 };
 
 use super::*;
@@ -19,14 +17,12 @@ fn code() -> Code {
 }
 
 /// Offers `data` with these bytes as its manifest, and receives it inside `to`.
-fn receive(row: &Row, manifest: Option<Vec<u8>>, data: &[u8]) -> Result<Saved, OfferError> {
+fn receive(row: &Row, manifest: Vec<u8>, data: &[u8]) -> Result<Saved, OfferError> {
     let (node, group) = (&row.nodes[0], code().group());
     let content = row.open(0, |builder| builder.group(group.clone()));
     let mut sender = Sender::new(node.runtime().now(), "gift");
-    if let Some(manifest) = manifest {
-        let size = manifest.len() as u64;
-        sender.set_manifest(row.run(content.add_bytes(manifest)).unwrap(), size, true);
-    }
+    let size = manifest.len() as u64;
+    sender.set_manifest(row.run(content.add_bytes(manifest)).unwrap(), size);
     sender.set_stage(Stage::Ready { id: row.run(content.add_bytes(data.to_vec())).unwrap(), size: data.len() as u64 });
     let _running = node.run(ExchangeGate::new(sender, Some(group)).unwrap()).unwrap();
     let receiving = row.run(Receiving::open(&row.nodes[1], &code(), None, Config::default())).unwrap();
@@ -65,7 +61,7 @@ fn a_hostile_manifest_writes_nothing_outside() {
             bytes[at + 1..][..new.len()].copy_from_slice(new.as_bytes());
         }
         let before = state(&row);
-        assert_fails!(receive(&row, Some(bytes), b"evilevil"), OfferError::Content(ContentError::Listing(_)));
+        assert_fails!(receive(&row, bytes, b"evilevil"), OfferError::Content(ContentError::Listing(_)));
         assert_eq!((state(&row), row.names("to")), (before, Vec::new()), "{new}");
     }
 }
@@ -91,7 +87,7 @@ fn no_link_is_followed_of_this_offer_or_of_an_earlier_attempt() {
         ("é/victim", FILE),
     ];
     let before = state(&row);
-    receive(&row, Some(manifest(&items)), b"evilevilevil").unwrap();
+    receive(&row, manifest(&items), b"evilevilevil").unwrap();
     assert_eq!((state(&row), row.names("to")), (before, vec!["gift".to_owned()]));
     assert_eq!(fs::read(row.at("to/gift/é/victim")).unwrap(), b"evil");
 }
@@ -99,7 +95,7 @@ fn no_link_is_followed_of_this_offer_or_of_an_earlier_attempt() {
 #[test]
 fn a_manifest_must_account_for_each_byte() {
     for data in [&b"evi"[..], b"evil!"] {
-        let result = receive(&Row::new(2), Some(manifest(&[("file", FILE)])), data);
+        let result = receive(&Row::new(2), manifest(&[("file", FILE)]), data);
         assert_fails!(result, OfferError::Content(ContentError::Listing(_)));
     }
 }
@@ -107,43 +103,9 @@ fn a_manifest_must_account_for_each_byte() {
 #[test]
 fn a_name_that_the_file_system_refuses_is_replaced_and_reported() {
     let (row, long) = (Row::new(2), "語".repeat(100) + ".txt");
-    let saved = receive(&row, Some(manifest(&[(&long, FILE)])), b"text").unwrap();
+    let saved = receive(&row, manifest(&[(&long, FILE)]), b"text").unwrap();
     let [Difference::Renamed { name, path }] = &saved.differences[..] else { panic!("{saved:?}") };
     assert_eq!((name, path.extension().unwrap(), fs::read(path).unwrap()), (&long, "txt".as_ref(), b"text".into()));
-}
-
-#[test]
-fn a_sender_without_a_manifest_is_received_as_before() {
-    let row = Row::new(2);
-    assert_eq!(receive(&row, None, b"text").unwrap().paths, [row.at("to/gift")]);
-    assert_eq!(fs::read(row.at("to/gift")).unwrap(), b"text");
-}
-
-#[test]
-fn a_receiver_without_manifests_takes_what_it_can_and_is_otherwise_told_to_update() {
-    for has_link in [false, true] {
-        let (row, group) = (Row::new(2), code().group());
-        let [_, folder] = row.samples(1);
-        if has_link {
-            symlink("big", folder.join("link")).unwrap();
-        }
-        let sending = row.run(Sending::open(&row.nodes[0], &code(), "folder")).unwrap();
-        let content = row.open(1, |builder| builder.group(group.clone()));
-        let receiver = Receiver::new(row.nodes[1].runtime().now(), Config::default(), None);
-        let receiver = row.nodes[1].run(ExchangeGate::new(receiver, Some(group)).unwrap()).unwrap();
-        let mut send = Box::pin(sending.send(&folder));
-        assert!(row.run_for(5 * SECOND, &mut send).is_none());
-        let Stage::Ready { id, .. } = receiver.with(|gate, _| gate.inner().offer().unwrap().1.stage) else { panic!() };
-        let saved = row.run(content.fetch(id).save(row.at("to/copy")));
-        if has_link {
-            assert!(saved.unwrap_err().to_string().contains("\"update septa"));
-        } else {
-            row.take_copy(&folder);
-            assert_eq!(row.run(content.id_of(&folder)).unwrap(), id);
-        }
-        let notice = if has_link { Notice::TooOld } else { Notice::Outdated };
-        assert_eq!([sending.next_notice(), sending.next_notice()], [Some(notice), None]);
-    }
 }
 
 #[test]

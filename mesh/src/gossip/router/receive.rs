@@ -242,7 +242,7 @@ impl Gossip {
 
     /// Whether an unsigned message was delivered before with its author, or without it.
     ///
-    /// js-libp2p and older nodes forward it without the author, which can change its id. Both forms are forwarded,
+    /// js-libp2p forwards it without the author, which can change its id. Both forms are forwarded,
     /// because a peer may accept only one of them.
     pub(super) fn has_delivered_other_form(&mut self, envelope: &Envelope, message: &Message) -> bool {
         if self.config.signing == Signing::Signed {

@@ -33,7 +33,7 @@ pub fn offer_machines(data: &[u8]) {
         any_machine(data, sender, |gate, _, _| assert!(group.is_none() || gate.inner().receivers().next().is_none()));
 
         let receiver = Receiver::new(Instant::EPOCH, Config { search: Duration::MAX, ..Config::default() }, None);
-        let gate = ExchangeGate::new(receiver.with_manifest(), group.clone()).unwrap();
+        let gate = ExchangeGate::new(receiver, group.clone()).unwrap();
         let stopped = any_machine(data, gate, |gate, _, bytes| match bytes {
             [0] => gate.inner_mut().finish(),
             [1] => gate.inner_mut().give_up(Reason::Other),

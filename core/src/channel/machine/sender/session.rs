@@ -121,7 +121,7 @@ impl Sender {
             None => {
                 let offer = Receipt::offer(ready!(self.poll_receipt(turn, stream))?.session);
                 let resumed = self.last_receipt().filter(|_| self.outbox.unacknowledged() > 0);
-                let format = turn.setup.format.filter(|_| turn.io.transport.takes_rejections(stream));
+                let format = turn.setup.format.filter(|_| turn.io.transport.is_septa(stream.connection));
                 self.link.format = turn.setup.format;
                 self.link.is_resuming = resumed.is_some();
                 self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session, format.unwrap_or(UNDECLARED));

@@ -93,8 +93,8 @@ impl Streams {
             self.sessions.attach(wanted, stream, inbox);
         }
 
-        let takes_rejections = format != UNDECLARED || io.transport.takes_rejections(stream);
-        self.sessions.describe(&session, format, takes_rejections);
+        let is_septa = format != UNDECLARED || io.transport.is_septa(stream.connection);
+        self.sessions.describe(&session, format, is_septa);
         Ok(true)
     }
 
