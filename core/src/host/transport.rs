@@ -9,7 +9,7 @@ use super::{Event, Host, Output, StreamId};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, Tracking, WriteError},
-    machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
+    machine::{Activity, Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Usability, Wish},
     node::{self, DialError, DialFailure, DialId, Endpoints, MessageCounts, Scope, Standing},
     services::Services,
     yamux::MemoryPool,
@@ -65,20 +65,14 @@ impl Transport for Host {
         Some(connection_info.with_path(local, path).with_scope(self.node().scope_of(id)))
     }
 
-    fn has_identify_failed(&mut self, connection: ConnectionId) -> bool {
-        self.heap.is_some() || self.services(connection).is_some_and(Services::has_identify_failed)
+    fn usability(&mut self, connection: ConnectionId) -> Usability {
+        self.connection_ref(connection).map(Usability::of).unwrap_or_default()
     }
 
-    fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {
-        self.connection(connection)?.last_received()
-    }
-
-    fn bytes_sent(&mut self, connection: ConnectionId) -> Option<u64> {
-        Some(self.connection(connection)?.stats().bytes_sent)
-    }
-
-    fn may_have_backlog(&mut self, connection: ConnectionId) -> bool {
-        self.connection(connection).is_some_and(|connection| connection.may_have_backlog())
+    fn activity(&mut self, connection: ConnectionId) -> Activity {
+        // A host with a bounded heap does not ask for identify.
+        let has_failed = self.heap.is_some() || self.services(connection).is_some_and(Services::has_identify_failed);
+        self.connection_ref(connection).map(|connection| Activity::of(connection, has_failed)).unwrap_or_default()
     }
 
     fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
@@ -109,10 +103,6 @@ impl Transport for Host {
         self.node_mut().dial_successor(now, peer);
     }
 
-    fn is_kept(&mut self, peer: &PeerId) -> bool {
-        self.node().is_kept(peer)
-    }
-
     fn standing(&mut self, peer: &PeerId) -> Standing {
         self.node().standing(peer)
     }
@@ -121,16 +111,8 @@ impl Transport for Host {
         self.node_mut().stop_waiting_for(peer);
     }
 
-    fn is_septa(&mut self, connection: ConnectionId) -> bool {
-        self.connection_ref(connection).is_some_and(|connection| connection.is_septa())
-    }
-
     fn stale_until(&mut self, now: Instant, connection: ConnectionId) -> Option<Instant> {
         self.connection_ref(connection)?.stale_until(now)
-    }
-
-    fn is_closing(&mut self, stream: StreamId) -> bool {
-        self.connection_ref(stream.connection).is_some_and(|connection| !connection.is_open())
     }
 
     fn is_unhandled(&mut self, stream: StreamId) -> bool {
@@ -162,9 +144,12 @@ impl Transport for Host {
         self.push(Output::Event(Event::Node(event)));
     }
 
-    fn takes_streams(&mut self, connection: ConnectionId) -> bool {
-        self.connection_ref(connection).is_some_and(|connection| connection.takes_streams())
+    /// A machine has to stop before another can have its protocol, so there is no line.
+    fn join_line(&mut self, _: &ProtocolId, _: PeerId, _: Option<ConnectionId>) -> bool {
+        true
     }
+
+    fn leave_line(&mut self, _: PeerId) {}
 
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
         let stream = self.open_on(now, connection, protocols).ok()?;
@@ -267,15 +252,11 @@ impl Transport for Host {
         }
     }
 
-    fn hold(&mut self, stream: StreamId) {
-        if let Some(mut stream) = self.stream(stream) {
-            stream.hold();
-        }
-    }
-
-    fn unhold(&mut self, stream: StreamId) {
-        if let Some(mut stream) = self.stream(stream) {
-            stream.unhold();
+    fn set_held(&mut self, stream: StreamId, is_held: bool) {
+        match self.stream(stream) {
+            Some(mut stream) if is_held => stream.hold(),
+            Some(mut stream) => stream.unhold(),
+            None => {}
         }
     }
 

@@ -49,4 +49,4 @@ pub use limits::Limits;
 pub use messages::{Machine, Out, Peer};
 pub use protocol::{AcceptError, Arrival, Failure, Protocol, Violation};
 pub(crate) use transport::MAX_CHUNK;
-pub use transport::{Status, Transport};
+pub use transport::{Activity, Status, Transport, Usability};

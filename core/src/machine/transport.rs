@@ -1,16 +1,13 @@
 //! The interface between a carrier and the node that it runs on.
 
 use alloc::vec::Vec;
-use core::{
-    task::{Poll, ready},
-    time::Duration,
-};
+use core::{task::Poll, time::Duration};
 
 use bytes::Bytes;
 
 use super::{Arrival, Failure, Wish};
 use crate::{
-    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
+    Connection, ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, Tracking, WriteError},
     node::{DialError, DialFailure, DialId, Event, MessageCounts, Node, PeerState, Scope, Standing},
     stream_id::StreamId,
@@ -39,36 +36,17 @@ pub trait Transport {
     #[doc(alias = "connection_info")]
     fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival>;
 
-    /// Whether the peer of a connection has refused identify, or failed to respond. When that becomes true, the owner
-    /// must call [`handle_identified`](super::Carrier::handle_identified). With the default, the carrier waits for
-    /// [`identify_timeout`](super::Limits::identify_timeout).
-    fn has_identify_failed(&mut self, _connection: ConnectionId) -> bool {
-        false
-    }
+    /// What a connection can be used for. That of a connection that has ended is the default.
+    fn usability(&mut self, connection: ConnectionId) -> Usability;
 
-    /// When authenticated bytes last arrived on a connection.
-    fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
+    /// The traffic of a connection. That of a connection that has ended is the default.
+    fn activity(&mut self, connection: ConnectionId) -> Activity;
 
     /// The streams of a connection, by protocol. While it is `None`, [`Wish::CloseIdle`] has no effect.
-    fn protocol_stats(&mut self, _connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
-        None
-    }
-
-    /// The bytes that a connection has handed to its transport.
-    #[doc(hidden)]
-    fn bytes_sent(&mut self, _connection: ConnectionId) -> Option<u64> {
-        None
-    }
-
-    /// Whether those bytes may still wait in the buffers of a slow line.
-    #[doc(hidden)]
-    fn may_have_backlog(&mut self, _connection: ConnectionId) -> bool {
-        false
-    }
+    fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>>;
 
     /// Calls [`Node::count_messages`].
-    #[doc(hidden)]
-    fn count_messages(&mut self, _peer: &PeerId, _connection: ConnectionId, _messages: MessageCounts) {}
+    fn count_messages(&mut self, peer: &PeerId, connection: ConnectionId, messages: MessageCounts);
 
     /// Calls [`Wish::apply`].
     #[doc(alias = "run_command")]
@@ -81,107 +59,52 @@ pub trait Transport {
     fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure>;
 
     /// Calls [`Node::redial`].
-    #[doc(hidden)]
-    fn redial(&mut self, _now: Instant, _peer: PeerId) -> bool {
-        false
-    }
+    fn redial(&mut self, now: Instant, peer: PeerId) -> bool;
 
     /// Calls [`Node::dial_for_call`].
-    #[doc(hidden)]
-    fn dial_for_call(&mut self, _now: Instant, _peer: PeerId, _is_explicit: bool) -> Result<(), DialError> {
-        Ok(())
-    }
+    fn dial_for_call(&mut self, now: Instant, peer: PeerId, is_explicit: bool) -> Result<(), DialError>;
 
     /// Calls [`Node::dial_successor`].
-    #[doc(hidden)]
-    fn dial_successor(&mut self, _now: Instant, _peer: PeerId) {}
-
-    /// Calls [`Node::is_kept`].
-    #[doc(hidden)]
-    fn is_kept(&mut self, _peer: &PeerId) -> bool {
-        true
-    }
+    fn dial_successor(&mut self, now: Instant, peer: PeerId);
 
     /// Calls [`Node::standing`].
-    #[doc(hidden)]
-    fn standing(&mut self, _peer: &PeerId) -> Standing {
-        Standing::default()
-    }
+    fn standing(&mut self, peer: &PeerId) -> Standing;
 
     /// Calls [`Node::stop_waiting_for`].
-    #[doc(hidden)]
-    fn stop_waiting_for(&mut self, _peer: &PeerId) {}
-
-    /// Calls [`Connection::is_septa`](crate::Connection::is_septa).
-    #[doc(hidden)]
-    fn is_septa(&mut self, _connection: ConnectionId) -> bool {
-        false
-    }
+    fn stop_waiting_for(&mut self, peer: &PeerId);
 
     /// Calls [`Connection::stale_until`](crate::Connection::stale_until).
-    #[doc(hidden)]
-    fn stale_until(&mut self, _now: Instant, _connection: ConnectionId) -> Option<Instant> {
-        None
-    }
-
-    /// Whether the connection of a stream has begun to close. A [held](Self::hold) stream becomes ready then.
-    #[doc(hidden)]
-    fn is_closing(&mut self, _stream: StreamId) -> bool {
-        false
-    }
+    fn stale_until(&mut self, now: Instant, connection: ConnectionId) -> Option<Instant>;
 
     /// Calls [`Stream::is_unhandled`](crate::connection::Stream::is_unhandled).
-    #[doc(hidden)]
-    fn is_unhandled(&mut self, _stream: StreamId) -> bool {
-        false
-    }
+    fn is_unhandled(&mut self, stream: StreamId) -> bool;
 
     /// The memory that the node's connections share.
-    #[doc(hidden)]
-    fn memory(&mut self) -> MemoryPool {
-        MemoryPool::default()
-    }
+    fn memory(&mut self) -> MemoryPool;
 
     /// Calls [`Node::dial_candidates`].
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId>;
 
     /// Whether the node is shutting down, and no longer waits for the application's work.
-    fn is_shutting_down(&mut self) -> bool {
-        false
-    }
+    fn is_shutting_down(&mut self) -> bool;
 
     /// Whether the node's shutdown has begun. From then on, only its deadline ends a wait.
-    #[doc(hidden)]
-    fn has_shutdown_begun(&mut self) -> bool {
-        false
-    }
+    fn has_shutdown_begun(&mut self) -> bool;
 
     /// Returns how long ago the deadline of the node's shutdown was, if it has passed. It reads the clock, if there is one.
-    #[doc(hidden)]
-    fn overtime(&mut self) -> Option<Duration> {
-        None
-    }
+    fn overtime(&mut self) -> Option<Duration>;
 
     /// Passes an event on to the application as one of the node.
-    fn report(&mut self, _event: Event) {}
-
-    /// Whether a connection that [`status`](Self::status) returned is neither closing nor being replaced.
-    fn takes_streams(&mut self, connection: ConnectionId) -> bool {
-        self.arrival(connection).is_some()
-    }
+    fn report(&mut self, event: Event);
 
     /// Joins the line of machines that send to `peer` in `protocol`, unless this one is in it. True if it is the first.
     ///
     /// If not, the owner must call [`handle_connection`](super::Carrier::handle_connection) with `connection` once it
-    /// is. The default suits a transport on which a machine has to stop before another can have its protocol.
-    #[doc(hidden)]
-    fn join_line(&mut self, _protocol: &ProtocolId, _peer: PeerId, _connection: Option<ConnectionId>) -> bool {
-        true
-    }
+    /// is.
+    fn join_line(&mut self, protocol: &ProtocolId, peer: PeerId, connection: Option<ConnectionId>) -> bool;
 
     /// Undoes [`join_line`](Self::join_line).
-    #[doc(hidden)]
-    fn leave_line(&mut self, _peer: PeerId) {}
+    fn leave_line(&mut self, peer: PeerId);
 
     /// Opens a stream. `None` if the connection takes none now.
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;
@@ -190,12 +113,10 @@ pub trait Transport {
     fn set_priority(&mut self, stream: StreamId, priority: Priority);
 
     /// Calls [`Stream::set_tracking`](crate::connection::Stream::set_tracking).
-    #[doc(hidden)]
-    fn set_tracking(&mut self, _stream: StreamId, _tracking: Tracking) {}
+    fn set_tracking(&mut self, stream: StreamId, tracking: Tracking);
 
     /// Calls [`Stream::use_own_timeout`](crate::connection::Stream::use_own_timeout).
-    #[doc(hidden)]
-    fn use_own_timeout(&mut self, _stream: StreamId) {}
+    fn use_own_timeout(&mut self, stream: StreamId);
 
     /// Polls for the protocol of a stream.
     fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>>;
@@ -204,39 +125,19 @@ pub trait Transport {
     fn poll_read(&mut self, stream: StreamId, max: usize) -> Poll<Result<Bytes, Failure>>;
 
     /// Like [`poll_read`](Self::poll_read), but copies into `out`, which is not empty. Returns the number of bytes.
-    fn poll_read_into(&mut self, stream: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
-        let chunk = ready!(self.poll_read(stream, out.len()))?;
-        out.get_mut(..chunk.len()).ok_or(Failure::Reset)?.copy_from_slice(&chunk);
-        Poll::Ready(Ok(chunk.len()))
-    }
+    fn poll_read_into(&mut self, stream: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>>;
 
     /// Reads up to 64 KiB. Unlike [`poll_read`](Self::poll_read), it tells the code of a reset. `None` is the end.
-    fn poll_read_chunk(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
-        self.poll_read(stream, MAX_CHUNK).map(|read| match read {
-            Ok(chunk) => Ok(Some(chunk)),
-            Err(Failure::Closed) => Ok(None),
-            Err(Failure::Unsupported) => Err(ReadError::Refused(RefuseReason::Unsupported)),
-            Err(Failure::Reset) => Err(ReadError::Reset(0)),
-            Err(_) => Err(ReadError::Unknown),
-        })
-    }
+    fn poll_read_chunk(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>>;
 
     /// Calls [`Stream::read_joined`](crate::connection::Stream::read_joined).
-    #[doc(hidden)]
-    fn poll_read_joined(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
-        self.poll_read_chunk(stream)
-    }
+    fn poll_read_joined(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>>;
 
     /// Whether the peer's half of a stream is still open. Data received earlier may be unread even if not.
-    fn is_receiving(&mut self, _stream: StreamId) -> bool {
-        true
-    }
+    fn is_receiving(&mut self, stream: StreamId) -> bool;
 
     /// Copies at least one byte of `data` to a stream, and returns their number.
-    fn poll_write_slice(&mut self, stream: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
-        let mut chunk = Bytes::copy_from_slice(data);
-        self.poll_write(stream, &mut chunk).map_ok(|()| data.len().saturating_sub(chunk.len()))
-    }
+    fn poll_write_slice(&mut self, stream: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>>;
 
     /// Writes at least one byte, and removes the written ones from `chunk`.
     fn poll_write(&mut self, stream: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>>;
@@ -244,31 +145,22 @@ pub trait Transport {
     /// Ready once a stream that this end has not finished can no longer be written to.
     fn poll_lost(&mut self, stream: StreamId) -> Poll<Failure>;
 
-    /// Ready once the written bytes have left a stream's buffer. The default suits a transport without buffers.
-    fn poll_flushed(&mut self, _stream: StreamId) -> Poll<Result<(), Failure>> {
-        Poll::Ready(Ok(()))
-    }
+    /// Ready once the written bytes have left a stream's buffer.
+    fn poll_flushed(&mut self, stream: StreamId) -> Poll<Result<(), Failure>>;
 
     /// Whether the peer's node has all data of a finished stream. If that is unknown, it is asked.
-    #[doc(hidden)]
-    fn confirm_arrival(&mut self, stream: StreamId) -> bool {
-        self.poll_flushed(stream) == Poll::Ready(Ok(()))
-    }
+    fn confirm_arrival(&mut self, stream: StreamId) -> bool;
 
-    /// Lets the peer send `len` bytes without waiting. The default suits a transport without flow control.
-    fn grow_window(&mut self, _stream: StreamId, _len: u32) {}
+    /// Lets the peer send `len` bytes without waiting.
+    fn grow_window(&mut self, stream: StreamId, len: u32);
 
-    /// Makes a graceful close of the connection wait until the stream is released, as long as it makes progress.
+    /// Sets whether a graceful close of the connection waits for the stream, as long as that makes progress.
     ///
-    /// The stream is woken when the close begins; [`takes_streams`](Self::takes_streams) is false from then on.
-    fn hold(&mut self, _stream: StreamId) {}
-
-    /// Undoes [`hold`](Self::hold). A graceful close still sends the bytes that the stream has taken.
-    fn unhold(&mut self, _stream: StreamId) {}
+    /// A held stream is woken when the close begins. The close also sends the bytes that any other stream has taken.
+    fn set_held(&mut self, stream: StreamId, is_held: bool);
 
     /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
-    #[doc(hidden)]
-    fn set_idle(&mut self, _stream: StreamId, _is_idle: bool) {}
+    fn set_idle(&mut self, stream: StreamId, is_idle: bool);
 
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
@@ -276,9 +168,56 @@ pub trait Transport {
     /// Gives up a stream. With a code it is reset first.
     fn release(&mut self, stream: StreamId, reset: Option<u32>);
 
-    /// Gives an unused inbound stream back, to be accepted again later. False if it cannot wait, which is the default.
-    fn defer(&mut self, _stream: StreamId) -> bool {
-        false
+    /// Gives an unused inbound stream back, to be accepted again later. False if it cannot wait.
+    fn defer(&mut self, stream: StreamId) -> bool;
+}
+
+/// What a connection can be used for. It is cheap to read, so each turn can ask.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Usability {
+    /// Whether the peer has announced Septa's extensions.
+    pub is_septa: bool,
+    /// Whether the connection is neither closing nor being replaced.
+    pub takes_streams: bool,
+    /// Whether the connection has begun to close. A [held](Transport::set_held) stream becomes ready then.
+    pub is_closing: bool,
+}
+
+impl Usability {
+    /// Reads the state of `connection`.
+    #[inline]
+    pub fn of(connection: &Connection) -> Self {
+        Self {
+            is_septa: connection.is_septa(),
+            takes_streams: connection.takes_streams(),
+            is_closing: !connection.is_open(),
+        }
+    }
+}
+
+/// The traffic of a connection, for timeouts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Activity {
+    /// When authenticated bytes last arrived.
+    pub last_received: Option<Instant>,
+    /// The bytes that the connection has handed to its transport.
+    pub bytes_sent: Option<u64>,
+    /// Whether those bytes may still wait in the buffers of a slow line.
+    pub may_have_backlog: bool,
+    /// Whether the peer has refused identify, or failed to respond. When that becomes true, the owner must call
+    /// [`handle_identified`](super::Carrier::handle_identified).
+    pub has_identify_failed: bool,
+}
+
+impl Activity {
+    /// Reads the counters of `connection`, which does not know of identify.
+    pub fn of(connection: &Connection, has_identify_failed: bool) -> Self {
+        Self {
+            last_received: connection.last_received(),
+            bytes_sent: Some(connection.stats().bytes_sent),
+            may_have_backlog: connection.may_have_backlog(),
+            has_identify_failed,
+        }
     }
 }
 

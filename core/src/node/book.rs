@@ -334,6 +334,7 @@ impl Book {
         let is_dismissed = entry.is_redialable == Some(false);
         super::Standing {
             is_kept: entry.intent == Intent::Persistent && !is_dismissed,
+            resists_eviction: entry.is_kept(),
             has_connected: entry.is_redialable == Some(true),
             is_dismissed,
             is_given_up: entry.is_given_up,

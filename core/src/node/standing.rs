@@ -5,6 +5,8 @@
 #[doc(hidden)]
 pub struct Standing {
     pub(crate) is_kept: bool,
+    /// Whether it is persistent or protected, so that its queues are not evicted for other peers.
+    pub(crate) resists_eviction: bool,
     pub(crate) has_connected: bool,
     /// Whether the application has disconnected it. It then counts neither as kept nor as having connected.
     pub(crate) is_dismissed: bool,

@@ -278,7 +278,7 @@ impl Client {
     /// Gives a peer's multiplexed stream no more requests if its connection will not last.
     fn check_current(&mut self, io: &mut Io<'_>, id: PeerId) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if let Some(replaced) = peer.current.take_if(|current| !io.transport.takes_streams(current.connection)) {
+        if let Some(replaced) = peer.current.take_if(|current| !io.transport.usability(current.connection).takes_streams) {
             self.due_streams.push(replaced);
         }
         if mem::take(&mut peer.is_changed)
@@ -348,7 +348,7 @@ impl Client {
             let in_flight = peer.streams.saturating_add(shared);
             let is_surplus = in_flight >= setup.safe_exchanges();
             if is_surplus && peer.takes_surplus.is_none() {
-                peer.takes_surplus = Some(io.transport.is_septa(connection));
+                peer.takes_surplus = Some(io.transport.usability(connection).is_septa);
             }
             if in_flight >= peer.max_exchanges(setup) {
                 peer.route.obstacle = Some(peer.limit_of_exchanges(setup, in_flight));

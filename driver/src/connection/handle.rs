@@ -173,11 +173,6 @@ impl Connection {
         self.handle.shared().with_lock(|inner| inner.core().map(|core| core.memory_used()).unwrap_or_default())
     }
 
-    /// Whether the connection is closing or being replaced by another, so that no new stream can be opened.
-    pub(crate) fn is_giving_way(&self) -> bool {
-        self.handle.shared().with_lock(|inner| !inner.core().is_ok_and(|core| core.takes_streams()))
-    }
-
     /// Opens a machine's stream without waiting for the stream limit or the peer. `None` if the connection takes none now.
     pub(crate) fn try_open_stream(&self, now: Instant, protocols: &[ProtocolId]) -> Option<Stream> {
         let id = self.handle.shared().update_and_wake(|inner| {
@@ -192,11 +187,6 @@ impl Connection {
     /// Never ends. After each poll, it is woken when the stream limit no longer blocks this end.
     pub(crate) async fn watch_stream_limit(self) {
         self.handle.shared().wait(|inner| &mut inner.opening, |_| None).await
-    }
-
-    /// When authenticated bytes last arrived from the peer.
-    pub(crate) fn last_received(&self) -> Option<Instant> {
-        self.handle.shared().with_lock(|inner| inner.core().ok()?.last_received())
     }
 
     pub(crate) fn handle(&self) -> &Handle {

@@ -254,10 +254,6 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_unhandled()))
     }
 
-    pub(crate) fn is_closing(&self) -> bool {
-        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| !core.is_open()))
-    }
-
     /// Returns a check for unread input whose sender has left. It locks the connection, so release other locks first.
     pub(crate) fn orphan_check(&self) -> impl FnOnce() -> bool + use<> {
         let shared = self.shared.clone();

@@ -12,7 +12,7 @@ use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{self, DenyReason, Priority, ReadError, Tracking, WriteError},
     host::StreamId,
-    machine::{Arrival, Failure, Status, Transport, Wish},
+    machine::{Activity, Arrival, Failure, Status, Transport, Usability, Wish},
     node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope, Standing},
     yamux::MemoryPool,
 };
@@ -166,21 +166,17 @@ impl Transport for NodeTransport {
         )
     }
 
-    fn has_identify_failed(&mut self, id: ConnectionId) -> bool {
-        self.connections.get(&id).is_some_and(|watched| watched.known.has_failed)
+    fn usability(&mut self, id: ConnectionId) -> Usability {
+        let Some(shared) = self.shared(id) else { return Usability::default() };
+        let usability = shared.with_lock(|inner| inner.core().map(|core| Usability::of(core))).unwrap_or_default();
+        // Streams are opened only on a connection that is watched.
+        Usability { takes_streams: usability.takes_streams && self.connections.contains_key(&id), ..usability }
     }
 
-    fn last_received(&mut self, id: ConnectionId) -> Option<Instant> {
-        self.connections.get(&id)?.connection.last_received()
-    }
-
-    fn bytes_sent(&mut self, id: ConnectionId) -> Option<u64> {
-        Some(self.connections.get(&id)?.connection.stats().bytes_sent)
-    }
-
-    fn may_have_backlog(&mut self, id: ConnectionId) -> bool {
-        let Some(shared) = self.shared(id) else { return false };
-        shared.with_lock(|inner| inner.core().is_ok_and(|core| core.may_have_backlog()))
+    fn activity(&mut self, id: ConnectionId) -> Activity {
+        let Some(shared) = self.shared(id) else { return Activity::default() };
+        let has_failed = self.connections.get(&id).is_some_and(|watched| watched.known.has_failed);
+        shared.with_lock(|inner| inner.core().map(|core| Activity::of(core, has_failed))).unwrap_or_default()
     }
 
     fn protocol_stats(&mut self, id: ConnectionId) -> Option<Vec<septa_core::connection::ProtocolStats>> {
@@ -216,10 +212,6 @@ impl Transport for NodeTransport {
         let _ = self.node.command_core(|core, now| core.dial_successor(now, peer));
     }
 
-    fn is_kept(&mut self, peer: &PeerId) -> bool {
-        self.node.with_core(|core| core.is_kept(peer))
-    }
-
     fn standing(&mut self, peer: &PeerId) -> Standing {
         self.node.with_core(|core| core.standing(peer))
     }
@@ -228,20 +220,12 @@ impl Transport for NodeTransport {
         let _ = self.node.command_for_machine(|core, _| core.stop_waiting_for(peer));
     }
 
-    fn is_septa(&mut self, id: ConnectionId) -> bool {
-        self.shared(id).is_some_and(|shared| shared.with_lock(|inner| inner.core().is_ok_and(|core| core.is_septa())))
-    }
-
     fn stale_until(&mut self, now: Instant, id: ConnectionId) -> Option<Instant> {
         const WAKE_TIME: Duration = Duration::from_millis(10);
         if self.node.is_waking(now) {
             return Some(now + WAKE_TIME);
         }
         self.shared(id)?.with_lock(|inner| inner.core().ok()?.stale_until(now))
-    }
-
-    fn is_closing(&mut self, id: StreamId) -> bool {
-        self.stream(id).is_ok_and(|(stream, _)| stream.is_closing())
     }
 
     fn is_unhandled(&mut self, id: StreamId) -> bool {
@@ -272,10 +256,6 @@ impl Transport for NodeTransport {
 
     fn report(&mut self, event: Event) {
         self.node.announce(&event);
-    }
-
-    fn takes_streams(&mut self, id: ConnectionId) -> bool {
-        self.connections.get(&id).is_some_and(|watched| !watched.connection.is_giving_way())
     }
 
     fn join_line(&mut self, protocol: &ProtocolId, peer: PeerId, connection: Option<ConnectionId>) -> bool {
@@ -383,15 +363,11 @@ impl Transport for NodeTransport {
         }
     }
 
-    fn hold(&mut self, id: StreamId) {
-        if let Ok((stream, cx)) = self.stream(id) {
-            stream.hold(&cx);
-        }
-    }
-
-    fn unhold(&mut self, id: StreamId) {
-        if let Ok((stream, _)) = self.stream(id) {
-            stream.unhold();
+    fn set_held(&mut self, id: StreamId, is_held: bool) {
+        match self.stream(id) {
+            Ok((stream, cx)) if is_held => stream.hold(&cx),
+            Ok((stream, _)) => stream.unhold(),
+            Err(_) => {}
         }
     }
 

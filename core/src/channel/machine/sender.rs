@@ -352,7 +352,7 @@ impl Sender {
             },
         };
 
-        io.transport.hold(stream);
+        io.transport.set_held(stream, true);
         streams.begin_sending(self.peer, stream);
         io.transport.set_idle(stream, true);
         self.link = Link::new();
@@ -503,7 +503,7 @@ impl Sender {
         }
         self.is_changed = false;
 
-        if !turn.io.transport.takes_streams(stream.connection) {
+        if !turn.io.transport.usability(stream.connection).takes_streams {
             if turn.io.connection_to(self.peer).is_some() {
                 return Some(End::Moved);
             }
@@ -511,7 +511,7 @@ impl Sender {
             self.last_bytes.get_or_insert(self.outbox.unsent_bytes());
         } else if self.link.format != turn.setup.format
             && self.session.is_some()
-            && turn.io.transport.is_septa(stream.connection)
+            && turn.io.transport.usability(stream.connection).is_septa
         {
             // Only a greeting names the format.
             return Some(End::Moved);
@@ -566,7 +566,7 @@ impl Sender {
     fn after_loss(&mut self, turn: &mut Turn<'_, '_>, attempt: &Attempt) -> State {
         let now = turn.io.now;
         let connection = attempt.stream.connection;
-        if !turn.io.transport.takes_streams(connection) {
+        if !turn.io.transport.usability(connection).takes_streams {
             return State::Start;
         }
 

@@ -132,13 +132,13 @@ impl Conversation {
                 let all = cx.transport.protocol_stats(stream.connection).unwrap_or_default();
                 all.iter().find(|stats| protocols.contains(&stats.protocol)).map(|stats| stats.bytes_received)
             }
-            (Some(stream), Role::Listener) if self.has_request => cx.transport.bytes_sent(stream.connection),
+            (Some(stream), Role::Listener) if self.has_request => cx.transport.activity(stream.connection).bytes_sent,
             _ => None,
         };
 
         // Deep buffers take the sender's bytes in steps that can be further apart than the timeout.
         let is_sending = self.role == Role::Listener && self.has_request;
-        let has_backlog = is_sending && stream.is_some_and(|stream| cx.transport.may_have_backlog(stream.connection));
+        let has_backlog = is_sending && stream.is_some_and(|stream| cx.transport.activity(stream.connection).may_have_backlog);
         progress.check(cx.now, moved, has_backlog)
     }
 

@@ -14,10 +14,8 @@ pub(crate) struct Hold(bool);
 impl Hold {
     #[inline]
     pub(crate) fn set(&mut self, transport: &mut dyn Transport, stream: StreamId, is_held: bool) {
-        match (self.0, is_held) {
-            (false, true) => transport.hold(stream),
-            (true, false) => transport.unhold(stream),
-            _ => {}
+        if self.0 != is_held {
+            transport.set_held(stream, is_held);
         }
         self.0 = is_held;
     }

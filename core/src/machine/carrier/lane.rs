@@ -235,7 +235,7 @@ impl Lane {
     /// Whether a Septa peer has ended its own stream and an earlier outbound one, as when it moves to another connection.
     pub(super) fn is_forgotten(&self, transport: &mut dyn Transport) -> bool {
         let Some(Outbound { stream, .. }) = self.outbound else { return false };
-        self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.is_septa(stream.connection)
+        self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.usability(stream.connection).is_septa
     }
 
     /// Returns the outbound stream if it has carried messages that the peer may have parked.
@@ -285,7 +285,7 @@ impl Lane {
         }
 
         outbound.since = Some(cx.now);
-        outbound.is_to_septa = cx.transport.is_septa(outbound.stream.connection);
+        outbound.is_to_septa = cx.transport.usability(outbound.stream.connection).is_septa;
         self.leaves_at = None;
         Poll::Ready(Ok(()))
     }

@@ -268,7 +268,7 @@ impl Lanes {
         };
         // The peer has not noticed the move, and would write to the stream. Only once, because the peer can
         // have reasons to stay on that connection.
-        if lane.left == Some(stream.connection) && cx.transport.is_septa(stream.connection) {
+        if lane.left == Some(stream.connection) && cx.transport.usability(stream.connection).is_septa {
             lane.left = None;
             return cx.transport.release(stream, Some(SUPPLANTED));
         }
@@ -286,7 +286,7 @@ impl Lanes {
             self.by_stream.remove(&earlier.stream);
             cx.transport.release(earlier.stream, Some(SUPPLANTED));
         }
-        if lane.protocol.is_some() && !cx.transport.is_septa(stream.connection) {
+        if lane.protocol.is_some() && !cx.transport.usability(stream.connection).is_septa {
             machine.handle_foreign_stream(cx.now, peer);
         }
 

@@ -93,7 +93,7 @@ impl Io<'_> {
     /// Returns the connection for new streams to a peer. [`Unmanaged::handle_change`] follows when that may change.
     pub(crate) fn connection_to(&mut self, peer: PeerId) -> Option<ConnectionId> {
         let Status::Established { connection, has_duplicate } = self.transport.status(&peer) else { return None };
-        if !self.transport.takes_streams(connection) {
+        if !self.transport.usability(connection).takes_streams {
             self.recheck(peer, TAKEOVER_RECHECK);
             return None;
         }

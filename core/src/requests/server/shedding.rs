@@ -52,7 +52,7 @@ impl Server {
             let code = Excess::Load.code();
             let reason = if inbound.shared.is_some() { reason_of(code) } else { Excess::Load.reason().into() };
             if inbound.requests.announced().is_some() {
-                inbound.refusal_code = if io.transport.is_septa(stream.connection) { SHED } else { code };
+                inbound.refusal_code = if io.transport.usability(stream.connection).is_septa { SHED } else { code };
             }
             self.settle(stream, |requests, wake| requests.refuse_oldest(&reason, wake));
             self.overload.handle_refusal(self.now, &peer);

@@ -1,18 +1,21 @@
 //! A node whose peers and streams do what the fuzzer says.
 
 use alloc::{collections::BTreeMap, vec::Vec};
-use core::task::Poll;
+use core::{
+    task::{Poll, ready},
+    time::Duration,
+};
 
 use bytes::{Bytes, BytesMut};
 
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
-    connection::Priority,
+    connection::{Priority, ProtocolStats, ReadError, RefuseReason, Tracking},
     host::StreamId,
-    machine::{Arrival, Failure, Status, Transport, Wish},
-    node::{DialFailure, DialId, Scope},
+    machine::{Activity, Arrival, Failure, MAX_CHUNK, Status, Transport, Usability, Wish},
+    node::{DialError, DialFailure, DialId, Event, MessageCounts, Scope, Standing},
     testing::swarm::{network::arrival, node_of, peer_id},
-    yamux,
+    yamux::{self, MemoryPool},
 };
 
 pub(crate) const PEERS: usize = 4;
@@ -144,9 +147,14 @@ impl Transport for ScriptedNode {
         Some(connection_info)
     }
 
-    fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {
+    fn usability(&mut self, _: ConnectionId) -> Usability {
+        Usability { takes_streams: true, ..Usability::default() }
+    }
+
+    fn activity(&mut self, connection: ConnectionId) -> Activity {
         // Half of the peers have always been silent, and the others were heard just now.
-        Some(if peer_of(connection) < PEERS / 2 { Instant::EPOCH } else { Instant::NEVER })
+        let last_received = Some(if peer_of(connection) < PEERS / 2 { Instant::EPOCH } else { Instant::NEVER });
+        Activity { last_received, ..Activity::default() }
     }
 
     fn grant(&mut self, _: Instant, command: &Wish) {
@@ -218,5 +226,112 @@ impl Transport for ScriptedNode {
             released.output_end = Some(Failure::Reset);
         }
         self.released.push((stream, released));
+    }
+
+    // The script has no address book, shutdown, buffers or flow control.
+
+    fn set_held(&mut self, _: StreamId, _: bool) {}
+
+    fn protocol_stats(&mut self, _: ConnectionId) -> Option<Vec<ProtocolStats>> {
+        None
+    }
+
+    fn count_messages(&mut self, _: &PeerId, _: ConnectionId, _: MessageCounts) {}
+
+    fn redial(&mut self, _: Instant, _: PeerId) -> bool {
+        false
+    }
+
+    fn dial_for_call(&mut self, _: Instant, _: PeerId, _: bool) -> Result<(), DialError> {
+        Ok(())
+    }
+
+    fn dial_successor(&mut self, _: Instant, _: PeerId) {}
+
+    fn standing(&mut self, _: &PeerId) -> Standing {
+        Standing { resists_eviction: true, ..Standing::default() }
+    }
+
+    fn stop_waiting_for(&mut self, _: &PeerId) {}
+
+    fn stale_until(&mut self, _: Instant, _: ConnectionId) -> Option<Instant> {
+        None
+    }
+
+    fn is_unhandled(&mut self, _: StreamId) -> bool {
+        false
+    }
+
+    fn memory(&mut self) -> MemoryPool {
+        MemoryPool::default()
+    }
+
+    fn is_shutting_down(&mut self) -> bool {
+        false
+    }
+
+    fn has_shutdown_begun(&mut self) -> bool {
+        false
+    }
+
+    fn overtime(&mut self) -> Option<Duration> {
+        None
+    }
+
+    fn report(&mut self, _: Event) {}
+
+    fn join_line(&mut self, _: &ProtocolId, _: PeerId, _: Option<ConnectionId>) -> bool {
+        true
+    }
+
+    fn leave_line(&mut self, _: PeerId) {}
+
+    fn set_tracking(&mut self, _: StreamId, _: Tracking) {}
+
+    fn use_own_timeout(&mut self, _: StreamId) {}
+
+    fn poll_read_into(&mut self, stream: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
+        let chunk = ready!(self.poll_read(stream, out.len()))?;
+        out.get_mut(..chunk.len()).ok_or(Failure::Reset)?.copy_from_slice(&chunk);
+        Poll::Ready(Ok(chunk.len()))
+    }
+
+    fn poll_read_chunk(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read(stream, MAX_CHUNK).map(|read| match read {
+            Ok(chunk) => Ok(Some(chunk)),
+            Err(Failure::Closed) => Ok(None),
+            Err(Failure::Unsupported) => Err(ReadError::Refused(RefuseReason::Unsupported)),
+            Err(Failure::Reset) => Err(ReadError::Reset(0)),
+            Err(_) => Err(ReadError::Unknown),
+        })
+    }
+
+    fn poll_read_joined(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read_chunk(stream)
+    }
+
+    fn is_receiving(&mut self, _: StreamId) -> bool {
+        true
+    }
+
+    fn poll_write_slice(&mut self, stream: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
+        let mut chunk = Bytes::copy_from_slice(data);
+        self.poll_write(stream, &mut chunk).map_ok(|()| data.len().saturating_sub(chunk.len()))
+    }
+
+    fn poll_flushed(&mut self, _: StreamId) -> Poll<Result<(), Failure>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn confirm_arrival(&mut self, stream: StreamId) -> bool {
+        self.poll_flushed(stream) == Poll::Ready(Ok(()))
+    }
+
+    fn grow_window(&mut self, _: StreamId, _: u32) {}
+
+    fn set_idle(&mut self, _: StreamId, _: bool) {}
+
+    fn defer(&mut self, _: StreamId) -> bool {
+        false
     }
 }

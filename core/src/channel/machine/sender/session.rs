@@ -121,7 +121,7 @@ impl Sender {
             None => {
                 let offer = Receipt::offer(ready!(self.poll_receipt(turn, stream))?.session);
                 let resumed = self.last_receipt().filter(|_| self.outbox.unacknowledged() > 0);
-                let format = turn.setup.format.filter(|_| turn.io.transport.is_septa(stream.connection));
+                let format = turn.setup.format.filter(|_| turn.io.transport.usability(stream.connection).is_septa);
                 self.link.format = turn.setup.format;
                 self.link.is_resuming = resumed.is_some();
                 self.link.greeting = frames::greeting(resumed.unwrap_or(offer).session, format.unwrap_or(UNDECLARED));
@@ -258,7 +258,7 @@ impl Sender {
         let has_all = session.last.received == self.outbox.sent_in_session()
             || (session.last.waiting() > 0 && io.transport.confirm_arrival(stream));
         // A reader that is only busy must not cost a program its messages because the program has dropped the handle.
-        let is_kept = self.outbox.is_finished() && io.now < self.link.kept_until && !io.transport.is_closing(stream);
+        let is_kept = self.outbox.is_finished() && io.now < self.link.kept_until && !io.transport.usability(stream.connection).is_closing;
         match self.link.leaves_at {
             None => {
                 self.link.kept_until = io.now.saturating_add(turn.setup.options.keep);

@@ -93,7 +93,7 @@ impl Streams {
             self.sessions.attach(wanted, stream, inbox);
         }
 
-        let is_septa = format != UNDECLARED || io.transport.is_septa(stream.connection);
+        let is_septa = format != UNDECLARED || io.transport.usability(stream.connection).is_septa;
         self.sessions.describe(&session, format, is_septa);
         Ok(true)
     }
