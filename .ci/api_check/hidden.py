@@ -1,48 +1,40 @@
-"""Counts the `doc(hidden)` attributes of the published crates.
+"""Finds the `doc(hidden)` attributes that hide nothing from the users of the crate `septa`.
 
-A hidden item is in no documentation, yet any program can use it. So each new one must be a decision.
+Inner crates promise nothing, so their items are plain `pub`. A mark is only for a member of a type or a module that
+`septa` exports, which its documentation would otherwise show.
 """
 
-import re
-from collections import Counter
-from pathlib import Path
+from .nameable import Definitions
+from .rust import Crate, Json, Key, is_hidden, tagged
 
-from . import rust
-
-EXPECTED = 326
-
-COMMENT_OR_LITERAL = re.compile(
-    r"""
-    //[^\n]*
-    | /\*.*?\*/
-    | \b[bc]?r(?P<hashes>\#*)".*?"(?P=hashes)
-    | "(?:\\.|[^"\\])*"
-    | '(?:\\.|[^'\\])'
-    """,
-    re.DOTALL | re.VERBOSE,
-)
-# Also inside `cfg_attr`, and after other arguments, as in `doc(alias = "a", hidden)`.
-ATTRIBUTE = re.compile(r"\bdoc\s*\((?:[^()]|\([^()]*\))*?\bhidden\b")
+# `error_codes!` writes this method for exported and inner errors alike.
+GENERATED = {"classify"}
 
 
-def count(root: Path) -> Counter[str]:
-    """Return the number of attributes in the folder `src` of each published package."""
-    counts: Counter[str] = Counter()
-    for package in rust.published(root):
-        for file in Path(package["manifest_path"]).with_name("src").rglob("*.rs"):
-            code = COMMENT_OR_LITERAL.sub(" ", file.read_text())
-            counts[package["name"]] += len(ATTRIBUTE.findall(code))
-    return counts
+def needless(definitions: Definitions, exported: set[Key], root: str) -> list[str]:
+    """Describe each hidden member of an item that has no path in `root`."""
+    found = []
+    for key, (crate, item) in definitions.items():
+        if key in exported or key[1] == root:
+            continue
+        for member in _members(crate, item):
+            if is_hidden(member) and member["name"] not in GENERATED:
+                name = member["name"] or member["inner"].get("use", {}).get("name", "impl")
+                found.append(f"{name}, in {'::'.join(key[1:])}")
+    return sorted(found)
 
 
-def mismatch(counts: Counter[str], expected: int) -> str | None:
-    """Return an error text unless the total is the expected one."""
-    total = counts.total()
-    if total == expected:
-        return None
+def _members(crate: Crate, item: Json) -> list[Json]:
+    """Return the public items of a module, or the methods, fields and variants of a type or a trait."""
+    kind, inner = tagged(item["inner"])
+    if kind == "module":
+        return [each for each in crate.items(inner["items"]) if each["visibility"] == "public"]
+    if kind == "trait":
+        return crate.items(inner["items"])
+    if kind not in {"struct", "enum"}:
+        return []
 
-    packages = ", ".join(f"{name} {number}" for name, number in counts.most_common() if number)
-    setting = f"set EXPECTED to {total} in .ci/api_check/hidden.py"
-    # A number that stayed too high would let the next items in unnoticed.
-    advice = f"Make the new items private, or {setting}." if total > expected else f"To keep that gain, {setting}."
-    return f"error: the published crates have {total} doc(hidden) items instead of {expected}: {packages}.\n{advice}"
+    blocks = [each for each in crate.items(inner["impls"]) if not each["inner"]["impl"]["trait"]]
+    methods = [each for block in blocks for each in block["inner"]["impl"]["items"]]
+    shape, fields = tagged(inner["kind"]) if kind == "struct" else ("plain", {"fields": inner["variants"]})
+    return blocks + crate.items(methods + (fields["fields"] if shape == "plain" else []))

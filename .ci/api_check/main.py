@@ -13,11 +13,16 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 
 
 def check() -> None:
-    if error := hidden.mismatch(hidden.count(ROOT), hidden.EXPECTED):
-        raise SystemExit(error)
-    if unnamed := nameable.missing_types(rust.document(ROOT, TARGET), "septa"):
-        raise SystemExit("\n".join([*unnamed, "error: export these types from `septa`, or hide their methods"]))
-    print(f"`septa` exports the types of its functions, and {hidden.EXPECTED} items are hidden")
+    definitions = nameable.load(rust.document(ROOT, TARGET))
+    exported = nameable.exports("septa", definitions)
+    errors = []
+    if marks := hidden.needless(definitions, exported, "septa"):
+        errors += [*marks, "error: `septa` does not export these, so remove their doc(hidden) or make them private"]
+    if unnamed := nameable.missing_types(definitions, exported):
+        errors += [*unnamed, "error: export these types from `septa`, or hide their methods"]
+    if errors:
+        raise SystemExit("\n".join(errors))
+    print("`septa` exports the types of its functions, and only members of its exports are hidden")
 
 
 def main(description: str) -> None:

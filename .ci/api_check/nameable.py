@@ -16,12 +16,14 @@ LAYERS = {
 }
 
 
-def missing_types(files: dict[str, Path], root: str) -> list[str]:
-    """Describe each type or trait of the workspace that a visible function uses, and that has no path in `root`."""
+def load(files: dict[str, Path]) -> Definitions:
+    """Return the items of all crates."""
     crates = [Crate(json.loads(file.read_bytes())) for file in files.values()]
-    definitions = {key: (crate, item) for crate in crates for key, item in crate.definitions()}
-    exported = _exported(root, definitions)
+    return {key: (crate, item) for crate in crates for key, item in crate.definitions()}
 
+
+def missing_types(definitions: Definitions, exported: set[Key]) -> list[str]:
+    """Describe each type or trait of the workspace that a visible function uses, and that is not exported."""
     missing = {}
     # A missing type is searched too, so that one run names all.
     owners = sorted(exported & definitions.keys())
@@ -38,7 +40,7 @@ def missing_types(files: dict[str, Path], root: str) -> list[str]:
     return sorted(missing.values())
 
 
-def _exported(root: str, definitions: Definitions) -> set[Key]:
+def exports(root: str, definitions: Definitions) -> set[Key]:
     """Return the items that have a visible path in a crate."""
     exported: set[Key] = set()
     modules: list[Key] = [("module", root)]

@@ -1,39 +1,11 @@
-"""Plants mistakes in small workspaces, and expects each to be reported."""
+"""Plants mistakes in a small workspace, and expects each to be reported."""
 
 import tempfile
 from pathlib import Path
 
 from . import hidden, nameable, rust
 
-HIDDEN = r"""
---- Cargo.toml
-workspace = { members = ["open", "private"], resolver = "3" }
---- private/Cargo.toml
-package = { name = "private", edition = "2024", version = "0.0.0", publish = false }
---- private/src/lib.rs
-#[doc(hidden)] pub fn unpublished() {}
---- open/Cargo.toml
-package = { name = "open", edition = "2024", version = "0.0.0" }
---- open/tests/it.rs
-#[doc(hidden)] pub fn in_a_test() {}
---- open/src/lib.rs
-/// Is not `#[doc(hidden)]`, /* and has one " in its comment.
-#[doc(alias = "hidden")] pub mod inner;
-const TEXTS: (char, &str, &str, &str) = ('"', "\" #[doc(hidden)]", r#"" #[doc(hidden)]"#, "a://b"); #[doc(hidden)]
-pub fn counted<'a>(hidden: &'a str) { /* #[doc(hidden)] */ }
---- open/src/inner/mod.rs
-pub fn shown() {}
-"""
-HIDDEN_BREAKS = [
-    ("pub fn shown", "#[doc(hidden)] pub fn shown", "Make the new items private, or set EXPECTED to 2"),
-    ("pub fn shown", "#![doc(hidden)] pub fn shown", "open 2"),
-    ("pub fn shown", '#[cfg_attr(\nnot(feature = "a"),\ndoc(hidden)\n)] pub fn shown', "open 2"),
-    ('alias = "hidden"', 'alias("a", "b"), hidden', "open 2"),
-    (", publish = false", "", "private 1"),
-    ("; #[doc(hidden)]", ";", "To keep that gain, set EXPECTED to 0"),
-]
-
-NAMEABLE = """
+WORKSPACE = """
 --- Cargo.toml
 workspace = { members = ["outer", "inner"], resolver = "3" }
 --- Cargo.lock
@@ -60,7 +32,18 @@ impl Node {
     #[expect(dead_code)] fn private(_: Internal) {}
 }
 impl Missing { pub fn further(_: &dyn Further) {} }
+#[doc(hidden)] pub mod module { #[doc(hidden)] pub use crate::Internal as Alias; }
+#[derive(Clone, PartialEq, Eq)] pub struct Inner { #[doc(hidden)] pub field: u8 }
+impl Inner { #[doc(hidden)] pub fn method() {} }
+pub enum Choice { #[doc(hidden)] Variant }
 """
+NEEDLESS = [
+    "Alias, in inner::module",
+    "Variant, in inner::Choice",
+    "field, in inner::Inner",
+    "method, in inner::Inner",
+    "module, in inner",
+]
 UNNAMED = ["inner::Further, in `further` of Missing", "inner::Missing, in `shown` of Node"]
 
 
@@ -74,29 +57,12 @@ def write(folder: str, files: str) -> Path:
     return Path(folder)
 
 
-def edited(text: str, edits: list[tuple[str, str]]) -> str:
-    for old, new in edits:
-        if old not in text:
-            raise SystemExit(f"error: the self-test cannot replace {old!r}")
-        text = text.replace(old, new)
-    return text
-
-
-def _hidden_mismatch(files: str) -> str:
-    with tempfile.TemporaryDirectory() as folder:
-        return hidden.mismatch(hidden.count(write(folder, files)), 1) or ""
-
-
 def run() -> None:
-    if error := _hidden_mismatch(HIDDEN):
-        raise SystemExit(f"{error}\nerror: the self-test's hidden items were miscounted")
-    for old, new, words in HIDDEN_BREAKS:
-        if words not in _hidden_mismatch(edited(HIDDEN, [(old, new)])):
-            raise SystemExit(f"error: the self-test's change of {old!r} to {new!r} was not reported with {words!r}")
-
     with tempfile.TemporaryDirectory() as folder:
-        root = write(folder, NAMEABLE)
-        found = nameable.missing_types(rust.document(root, root / "target"), "outer")
-    if found != UNNAMED:
-        raise SystemExit(f"error: the self-test has found {found} instead of {UNNAMED}")
-    print(f"all {len(HIDDEN_BREAKS) + len(UNNAMED)} planted mistakes were reported")
+        root = write(folder, WORKSPACE)
+        definitions = nameable.load(rust.document(root, root / "target"))
+    exported = nameable.exports("outer", definitions)
+    found = hidden.needless(definitions, exported, "outer") + nameable.missing_types(definitions, exported)
+    if found != NEEDLESS + UNNAMED:
+        raise SystemExit(f"error: the self-test has found {found} instead of {NEEDLESS + UNNAMED}")
+    print(f"all {len(found)} planted mistakes were reported")

@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
 
-from api_check.hidden import COMMENT_OR_LITERAL
-
+from .definitions import COMMENT_OR_LITERAL
 from .release import Page, spans
 
 FLAG = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*")

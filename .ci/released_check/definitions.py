@@ -7,8 +7,16 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from api_check.hidden import COMMENT_OR_LITERAL
-
+COMMENT_OR_LITERAL = re.compile(
+    r"""
+    //[^\n]*
+    | /\*.*?\*/
+    | \b[bc]?r(?P<hashes>\#*)".*?"(?P=hashes)
+    | "(?:\\.|[^"\\])*"
+    | '(?:\\.|[^'\\])'
+    """,
+    re.DOTALL | re.VERBOSE,
+)
 ITEM = re.compile(
     r"(?P<pub>pub )?(?:pub\([^)]*\) )?(?:(?:async|unsafe|const(?= \w+ )) )*"
     r"(?P<kind>\w*)!? ?(?P<name>\w*)"
@@ -76,7 +84,8 @@ class Crate:
     def _module(self, code: str, folder: Path, path: str, *, is_public: bool) -> None:
         for head, item, body in _items(code):
             kind, name = item["kind"], item["name"]
-            if kind == "mod":
+            # The release has its tests of runtimes behind a feature.
+            if kind == "mod" and name != "contract":
                 files = [each for each in (folder / f"{name}.rs", folder / name / "mod.rs") if each.exists()]
                 inner = body or "".join(map(self._read, files))
                 self._module(inner, folder / name, f"{path}::{name}", is_public=is_public and bool(item["pub"]))

@@ -6,10 +6,8 @@ from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
-from api_check.hidden import COMMENT_OR_LITERAL
-
 from . import commands, names, release, self_test
-from .definitions import definitions
+from .definitions import COMMENT_OR_LITERAL, definitions
 from .programs import OUTSIDE, Programs, find_libraries, is_program
 from .release import COMMIT, ROOT, TARGET, Page
 

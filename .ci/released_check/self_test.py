@@ -2,7 +2,7 @@
 
 import tempfile
 
-from api_check.self_test import edited, write
+from api_check.self_test import write
 
 from . import commands, names, release
 from .definitions import definitions
@@ -131,6 +131,14 @@ def _errors(edits: list[tuple[str, str]]) -> list[str]:
         help_pages = {file.name.removeprefix("septa").strip(): file.read_text() for file in tree.glob("help/*")}
         errors = commands.lost(commands.shown(sources, pages), help_pages.get, breaks)
         return errors + names.lost(shown.promises, definitions(tree), breaks)
+
+
+def edited(text: str, edits: list[tuple[str, str]]) -> str:
+    for old, new in edits:
+        if old not in text:
+            raise SystemExit(f"error: the self-test cannot replace {old!r}")
+        text = text.replace(old, new)
+    return text
 
 
 def run() -> None:

@@ -234,7 +234,7 @@ web_lint() {
     check_unless_ahead web web/check --lint
 }
 
-# `septa` exports the types of its functions, and no hidden item comes unnoticed.
+# `septa` exports the types of its functions, and only members of its exports are hidden.
 api() {
     check_unless_ahead api check_api
 }

@@ -118,11 +118,13 @@ pub struct Error {
 
 /// What a binding needs to choose its exception for a request, or for a stream that was not opened.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct FailedCall {
+    /// Whether the peer's application has certainly not seen the call.
     pub is_unhandled: bool,
+    /// Whether the peer was not reached.
     pub is_of_dial: bool,
+    /// Whether the call has waited until its deadline.
     pub is_at_deadline: bool,
 }
 
@@ -176,7 +178,7 @@ impl Error {
         Self { protocol: protocol.map(Box::new), ..self }
     }
 
-    #[doc(hidden)]
+    /// Returns the details of a failed call. All are false for any other error.
     pub fn call(&self) -> FailedCall {
         self.call
     }

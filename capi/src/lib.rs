@@ -31,7 +31,6 @@ mod output;
 mod settings;
 
 pub use address::{parse_ip, parse_peer};
-#[doc(hidden)]
 pub use error::FailedCall;
 pub use error::{Error, ErrorKind, Result};
 pub use event::Event;

@@ -15,12 +15,10 @@ mod cluster;
 mod config;
 mod instance;
 mod members;
-#[doc(hidden)]
 pub mod placement;
 mod problem;
 pub mod snapshots;
 pub mod state;
-#[doc(hidden)]
 pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;

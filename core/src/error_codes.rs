@@ -1,7 +1,6 @@
 //! Gives an error a stable code, and says whether to try again.
 
 /// Implements `code` and `is_retriable` from a table that maps each variant to the pair of both.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! error_codes {
     ($type:ident $(<$parameter:ident>)? { $($pattern:pat $(if $guard:expr)? => $class:expr),* $(,)? }) => {

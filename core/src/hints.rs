@@ -17,7 +17,6 @@ pub fn without_hint(error: impl Display, hint: Option<&str>) -> String {
 }
 
 /// Returns the advice of a cause that public types hold as a plain text, in the form "cause; advice".
-#[doc(hidden)]
 pub fn hint_in(text: &str) -> Option<&str> {
     let (_, hint) = text.rsplit_once("; ")?;
     // A quoted path can have a semicolon, too.
@@ -25,7 +24,6 @@ pub fn hint_in(text: &str) -> Option<&str> {
 }
 
 /// Implements `hint` from a table that maps variants to their advice. Their texts insert it with `self.advice()`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! error_hints {
     ($type:ident $(<$parameter:ident>)? { $($pattern:pat $(if $guard:expr)? => $hint:expr),* $(,)? }) => {

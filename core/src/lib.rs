@@ -104,7 +104,6 @@ extern crate alloc;
 extern crate std;
 
 mod any_error;
-#[doc(hidden)]
 pub mod buf;
 pub mod channel;
 mod collections;
@@ -123,35 +122,27 @@ pub mod host;
 pub mod identity;
 mod invariant;
 pub mod link;
-#[doc(hidden)]
 pub mod logging;
 pub mod machine;
 pub mod metrics;
 pub mod multiaddr;
 mod multibase;
-#[doc(hidden)]
 pub mod multistream;
 pub mod node;
-#[doc(hidden)]
 pub mod noise;
 pub mod opener;
 pub mod peer_record;
 pub mod pnet;
-#[doc(hidden)]
 pub mod progress;
 pub mod protobuf;
-#[doc(hidden)]
 pub mod protocol;
 mod protocol_id;
-#[doc(hidden)]
 pub mod quic;
 pub mod requests;
 mod room;
 mod seed;
-#[doc(hidden)]
 pub mod seed_options;
 pub mod services;
-#[doc(hidden)]
 pub mod shares;
 pub mod signed_envelope;
 mod stream_id;
@@ -161,14 +152,11 @@ pub mod testing;
 #[cfg(feature = "json")]
 pub mod text_file;
 pub mod time;
-#[doc(hidden)]
 pub mod tls;
 pub mod trace;
-#[doc(hidden)]
 pub mod validation;
 pub mod varint;
 pub mod websocket;
-#[doc(hidden)]
 pub mod yamux;
 
 pub use any_error::AnyError;

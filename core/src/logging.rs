@@ -12,7 +12,6 @@ pub use tracing;
 /// The values are evaluated only if a subscriber wants the event, so they must have no side effects. An event that a
 /// stranger can cause at will has the level `DEBUG`. Never log a key or a payload, and never log for each message.
 #[cfg(feature = "tracing")]
-#[doc(hidden)]
 #[macro_export]
 macro_rules! log {
     ($level:ident, $message:literal $(, $field:ident = $value:expr)* $(,)?) => {{
@@ -26,7 +25,6 @@ macro_rules! log {
 
 /// Without the feature `tracing`, only checks the types of the values.
 #[cfg(not(feature = "tracing"))]
-#[doc(hidden)]
 #[macro_export]
 macro_rules! log {
     ($level:ident, $message:literal $(, $field:ident = $value:expr)* $(,)?) => {{

@@ -9,11 +9,9 @@
 
 pub(crate) mod base64url;
 mod binary;
-#[doc(hidden)]
 pub mod binding;
 mod circuit;
 mod location;
-#[doc(hidden)]
 pub mod notation;
 mod protocol;
 #[cfg(test)]
@@ -25,7 +23,6 @@ use alloc::vec::Vec;
 use core::{fmt, net::SocketAddr, str::FromStr};
 
 pub use binary::MAX_NAME_LEN;
-#[doc(hidden)]
 pub use location::Transports;
 pub use location::{Location, Transport};
 pub use protocol::Protocol;

@@ -93,7 +93,6 @@ impl Propagator {
 
 /// A span that ends when it is dropped. Empty without the feature `tracing`. For Septa's crates.
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct Span(#[cfg(feature = "tracing")] Option<Box<tracing::Span>>);
 
 // Enabling a feature must not take these traits from the machines. A subscriber copes with panics by itself.
@@ -150,7 +149,6 @@ impl Span {
 /// Its parent is the caller's current span, unless `parent: &span,` comes first; with an empty span it has none. A child
 /// keeps its parent from ending, so a span that lives long must have none. The values are as for [`log!`](crate::log).
 #[cfg(feature = "tracing")]
-#[doc(hidden)]
 #[macro_export]
 macro_rules! span {
     ($(parent: $parent:expr,)? $name:literal, $kind:literal $(, $field:ident = $value:expr)* $(,)?) => {{
@@ -174,7 +172,6 @@ macro_rules! span {
 
 /// Without the feature `tracing`, only checks the types of the values.
 #[cfg(not(feature = "tracing"))]
-#[doc(hidden)]
 #[macro_export]
 macro_rules! span {
     ($(parent: $parent:expr,)? $name:literal, $kind:literal $(, $field:ident = $value:expr)* $(,)?) => {{

@@ -49,7 +49,6 @@ mod connection;
 #[cfg(feature = "content")]
 pub mod content;
 #[cfg(feature = "contract")]
-#[doc(hidden)]
 pub mod contract;
 mod decoding;
 #[cfg(feature = "dht")]
@@ -57,7 +56,6 @@ pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
-#[doc(hidden)]
 pub mod event_loop;
 mod files;
 pub mod fs;

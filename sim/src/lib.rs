@@ -43,7 +43,6 @@ pub use septa_sim_engine::{
     Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported, play_recorded, report,
 };
 use septa_sim_engine::{ip_of, without_peers};
-#[doc(hidden)]
 pub use septa_sim_engine::{output_file, play_explained};
 
 #[cfg(doctest)]

@@ -10,7 +10,6 @@ mod crypto;
 mod handshake;
 mod handshaker;
 #[cfg(feature = "quic")]
-#[doc(hidden)]
 pub mod quic;
 mod signer;
 #[cfg(any(test, feature = "testing"))]

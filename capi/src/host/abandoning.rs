@@ -17,7 +17,6 @@ impl Host {
     }
 
     /// Stops the host at once and without any I/O. Returns each [`Output::Dropped`] that no poll has returned yet.
-    #[doc(hidden)]
     pub fn abandon(&mut self) -> Result<Vec<Output>> {
         let mut reports = Vec::new();
         let Some(running) = self.running.as_mut().filter(|running| !matches!(running.phase, Phase::Stopped)) else {
@@ -52,7 +51,6 @@ impl Host {
     }
 
     /// Works like [`abandon`](Self::abandon), and returns only the errors about accepted data that is lost.
-    #[doc(hidden)]
     pub fn abandon_with_losses(&mut self) -> Result<Vec<Error>> {
         let loss = |report| match report {
             Output::Dropped { error, .. } if error.kind() == ErrorKind::Lost => Some(error),

@@ -37,7 +37,6 @@ impl Host {
     ///
     /// If so, the next dials also try `address`. A peer is not away if the cause will not pass, such as a wrong key:
     /// the caller dials, and gets that error. This call fails for a peer that keeps denying this node.
-    #[doc(hidden)]
     pub fn is_redialing(&mut self, now: u64, address: &str) -> Result<bool> {
         let (running, _) = self.at(now)?;
         let peer = parse_peer(address)?;

@@ -309,7 +309,6 @@ impl Host {
     }
 
     /// Calls [`set_has_handlers`](septa_core::Host::set_has_handlers).
-    #[doc(hidden)]
     pub fn set_has_handlers(&mut self, has_handlers: bool) -> Result<()> {
         self.running()?.core.set_has_handlers(has_handlers);
         Ok(())

@@ -22,7 +22,6 @@ impl Host {
     }
 
     /// Whether a text is an address that names no peer.
-    #[doc(hidden)]
     pub fn is_anonymous(address: &str) -> bool {
         parse_address(address).is_ok_and(|address| address.peer_id().is_none() && !address.is_circuit())
     }

@@ -68,7 +68,6 @@ impl Host {
     /// Works like [`request`](Self::request), but also stores the address, and names the cause of failed dials.
     ///
     /// It fails with the first dial of a peer that is neither kept nor has been connected.
-    #[doc(hidden)]
     pub fn connect_and_request(
         &mut self,
         now: u64,

@@ -108,7 +108,6 @@ impl Host {
     }
 
     /// Gives up the handle of an unused inbound QUIC stream, which is accepted again later. False if it cannot wait.
-    #[doc(hidden)]
     pub fn defer(&mut self, stream: u64) -> Result<bool> {
         let is_deferred = self.with_stream(stream, |mut stream| Ok(stream.defer())).unwrap_or(false);
         if is_deferred {
@@ -118,7 +117,6 @@ impl Host {
     }
 
     /// Keeps a graceful shutdown from waiting for a stream, because its handler waits for that shutdown.
-    #[doc(hidden)]
     pub fn excuse(&mut self, stream: u64) -> Result<()> {
         self.with_stream(stream, |mut stream| {
             stream.set_tracking(Tracking::Reported);

@@ -29,7 +29,6 @@ impl Host {
     }
 
     /// Creates a host of a simulation. It needs the date, or its topics would repeat sequence numbers after a restart.
-    #[doc(hidden)]
     pub fn simulated(key: Option<&[u8]>, seed: [u8; 32], unix_time: Duration) -> Result<Self> {
         Self::create(key, Seed::from_bytes(seed), unix_time, Settings::default())
     }

@@ -7,7 +7,6 @@
 //! A large state is not stored whole each time. One whole snapshot stays as the base, and members replace a small one
 //! beside it, which has all changes since.
 
-#[doc(hidden)]
 pub mod backup;
 pub(crate) mod format;
 mod inventory;

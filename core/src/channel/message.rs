@@ -198,7 +198,6 @@ impl MessageReader {
     }
 
     /// Returns how many bytes can be read without taking any of the next message.
-    #[doc(hidden)]
     pub fn wanted(&self) -> usize {
         match &self.state {
             State::Body { len, body } => len.saturating_sub(body.len()),

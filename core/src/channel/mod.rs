@@ -16,10 +16,8 @@ mod epoch;
 mod gate;
 pub mod handshake;
 mod inbox;
-#[doc(hidden)]
 pub mod inboxes;
 mod machine;
-#[doc(hidden)]
 pub mod message;
 mod name;
 mod outbox;

@@ -335,8 +335,7 @@ impl Connection {
     }
 
     /// Whether the peer has shown in the handshake that it runs Septa.
-    #[doc(hidden)]
-    pub fn is_septa(&self) -> bool {
+    pub(crate) fn is_septa(&self) -> bool {
         self.secured.as_ref().is_some_and(|secured| secured.is_septa)
     }
 

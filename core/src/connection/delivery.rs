@@ -45,8 +45,7 @@ impl Connection {
     }
 
     /// Whether sent data may still wait in the buffers of a slow line.
-    #[doc(hidden)]
-    pub fn may_have_backlog(&self) -> bool {
+    pub(crate) fn may_have_backlog(&self) -> bool {
         self.streams().is_some_and(|streams| streams.session.may_have_backlog())
     }
 

@@ -54,7 +54,6 @@ pub struct ProtocolStats {
 
 /// The counters of a connection at one moment, for its node's metrics.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct Usage {
     pub(crate) bytes_received: u64,
     pub(crate) bytes_sent: u64,

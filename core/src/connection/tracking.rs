@@ -5,7 +5,6 @@
 /// Each value but the first is that of a machine or a service. Those handle resets and unread input by themselves, and
 /// a shutdown does not wait for the end of their streams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Tracking {
     /// The stream is the application's, and each loss is reported. Every stream begins with this.
     Application,

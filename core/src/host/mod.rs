@@ -30,7 +30,6 @@ mod streams;
 mod tests;
 mod transmitting;
 mod transport;
-#[doc(hidden)]
 pub mod traversal;
 mod udp;
 

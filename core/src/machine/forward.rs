@@ -4,7 +4,6 @@
 ///
 /// Add a new method of the trait to the first rule, and every wrapper passes it on.
 #[macro_export]
-#[doc(hidden)]
 macro_rules! forward_protocol {
     ($inner:ident $(: $($method:ident)*)?) => {
         $($($crate::forward_protocol!(@$method $inner);)*)?

@@ -34,7 +34,6 @@ mod tests;
 mod transport;
 
 pub use buffers::Buffers;
-#[doc(hidden)]
 pub use carrier::Unreached;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, AsUnmanaged, Carrier, Runnable};
 pub(crate) use carrier::{

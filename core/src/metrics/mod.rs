@@ -158,7 +158,6 @@ impl From<&Histogram> for Value {
 
 /// Counts by the value of one label. Bounded, because the values are constants. For Septa's crates.
 #[derive(Clone, Default, Debug)]
-#[doc(hidden)]
 pub struct Tally(Vec<(&'static str, u64)>);
 
 impl Tally {
@@ -179,7 +178,6 @@ impl Tally {
 
 /// Sums up the time for which a condition holds. For Septa's crates.
 #[derive(Clone, Copy, Default, Debug)]
-#[doc(hidden)]
 pub struct Stopwatch {
     past: Duration,
     since: Option<Instant>,

@@ -41,10 +41,8 @@ pub use book::{Book, BookError, BookLimits, Restored};
 pub use commands::{KeepError, SetBackoffError};
 pub use config::Config;
 pub use connections::endpoints::Endpoints;
-#[doc(hidden)]
 pub use connections::entry::MessageCounts;
 pub(crate) use dial::capabilities::LoopSockets;
-#[doc(hidden)]
 pub use dial::race::Race;
 pub use dial::{
     backoff::Backoff,
@@ -79,7 +77,6 @@ pub use reputation::{
     bans::{BanConfig, BansFull},
     score::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold},
 };
-#[doc(hidden)]
 pub use shutdown::{Shutdown, Stage};
 pub use standing::Standing;
 pub use store::{

@@ -2,7 +2,6 @@
 
 /// The facts that decide whether a call waits for a peer that is away. All are false for an unknown peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct Standing {
     pub(crate) is_kept: bool,
     /// Whether it is persistent or protected, so that its queues are not evicted for other peers.

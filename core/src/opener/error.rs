@@ -20,13 +20,16 @@ pub struct OpenFailure {
 
 /// For schedulers and bindings, which have errors of their own.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Cause {
+    /// The peer was not reached.
     Unreached(Unreached),
     /// The dial was cancelled, or none was allowed.
     NotDialed,
+    /// The peer has refused the stream.
     Refused(RefuseReason),
+    /// The connection has ended.
     Lost(CloseReason),
+    /// The node was shut down.
     Closed,
 }
 

@@ -6,7 +6,6 @@ mod queue;
 use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use core::{fmt, task::Poll};
 
-#[doc(hidden)]
 pub use self::error::Cause;
 pub use self::error::OpenFailure;
 use self::queue::{Call, Queue};

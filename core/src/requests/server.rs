@@ -43,7 +43,6 @@ use crate::{
 };
 
 /// The reason sent for a request that the application has not answered.
-#[doc(hidden)]
 pub const DROPPED: &str = "the request was dropped";
 
 /// Requests of each peer that the application can hold beyond `max_answering_in_all`. Stops a few peers with long polls

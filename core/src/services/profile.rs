@@ -57,7 +57,6 @@ impl Profile {
     }
 
     /// Leaves out the addresses of QUIC, even those that the application or a relay names.
-    #[doc(hidden)]
     pub fn hide_quic(&mut self) {
         self.hides_quic = true;
     }

@@ -19,7 +19,6 @@ mod record;
 mod tests;
 
 #[cfg(feature = "tls")]
-#[doc(hidden)]
 pub use certificate::ChainEntry;
 #[cfg(feature = "tls")]
 pub use certificate::{Certificate, MAX_CERTIFICATE_LEN, PeerCertificate, SignatureScheme};

@@ -19,7 +19,6 @@ mod tls;
 
 pub use config::Config;
 pub use error::Error;
-#[doc(hidden)]
 pub use framing::Remote;
 pub(crate) use framing::{End, Framing, Setup};
 pub use tls::{SpawnBlocking, Tls, TlsSession};

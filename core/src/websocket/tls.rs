@@ -32,7 +32,6 @@ pub trait Tls: fmt::Debug + Send + Sync {
 }
 
 /// Starts blocking work on a thread where it delays no task.
-#[doc(hidden)]
 pub type SpawnBlocking = Arc<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 
 /// One TLS session, without I/O.

@@ -21,7 +21,6 @@ mod outstanding;
 mod owed;
 mod pacing;
 mod places;
-#[doc(hidden)]
 pub mod raw;
 mod receipts;
 mod receive;
@@ -33,7 +32,6 @@ mod stream;
 mod tests;
 mod transmit;
 
-#[doc(hidden)]
 pub use bulk::MIN_BULK_TRANSMIT;
 pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
 pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
@@ -52,7 +50,6 @@ pub(crate) use outcome::{DroppedOutputs, Loss, Outcome, OutputState};
 pub(crate) use outstanding::{Outstanding, Purpose};
 pub(crate) use pacing::Piece;
 pub(crate) use places::{MAX_UNREAD_WITHOUT_PLACE, MAX_WITHOUT_PLACE};
-#[doc(hidden)]
 pub use receipts::{MAX_RECEIPTS, Receipt};
 pub use scheduler::Priority;
 pub use session::{Event, Session, SessionStats};

@@ -20,7 +20,6 @@ mod udp;
 mod unsent;
 mod write_last;
 
-#[doc(hidden)]
 pub use build::start;
 pub use build::{BuildError, build, build_node, start_node};
 pub use congestion::set_congestion;
@@ -32,7 +31,6 @@ pub use interfaces::interfaces;
 #[cfg(feature = "mio")]
 pub(crate) use interfaces::list as list_interfaces;
 pub use listen::listen;
-#[doc(hidden)]
 pub use offload::{Offload, UdpIo};
 pub use route::default_route;
 pub use septa_tls::has_aes_instructions;
@@ -42,9 +40,7 @@ pub use timer::SleepTimer;
 #[cfg(feature = "dns")]
 pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket, udp_socket_for};
-#[doc(hidden)]
 pub use unsent::UnsentLimit;
 pub use write_last::write_last;
 
-#[doc(hidden)]
 pub use crate::simulated::{SimulatedHost, replace_simulated_host};

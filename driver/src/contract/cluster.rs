@@ -24,7 +24,6 @@ use crate::{
 
 /// Works like [`contract!`](crate::contract!), for the cases that need the feature `cluster`.
 #[macro_export]
-#[doc(hidden)]
 macro_rules! cluster_contract {
     (nodes $ends:expr) => {
         $crate::contract! { @nodes $ends, cluster_nodes,

@@ -50,7 +50,6 @@ pub use network::Network;
 ///
 /// [contract]: mod@crate::contract
 #[macro_export]
-#[doc(hidden)]
 macro_rules! contract {
     (quic $ends:expr) => {
         $crate::contract! { @any_transport $ends.over_quic(), quic, [] [a_relayed_connection_becomes_direct] }
@@ -250,7 +249,6 @@ macro_rules! contract {
 /// The test that sends multicast runs only on request, in a network namespace. With `simulated` before the argument, it
 /// always runs.
 #[macro_export]
-#[doc(hidden)]
 macro_rules! udp_contract {
     (@cases $ends:expr, $($more:ident)*) => {
         $crate::contract! { @cases $ends,

@@ -27,7 +27,6 @@ use crate::{
 ///
 /// The case that sends multicast runs as in [`udp_contract!`](crate::udp_contract!).
 #[macro_export]
-#[doc(hidden)]
 macro_rules! mesh_contract {
     (@nodes $ends:expr) => {
         $crate::contract! { @nodes $ends, mesh_nodes,

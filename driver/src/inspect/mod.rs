@@ -5,7 +5,6 @@
 
 mod answer;
 #[cfg(unix)]
-#[doc(hidden)]
 pub mod file;
 mod report;
 #[cfg(unix)]
@@ -13,7 +12,6 @@ mod server;
 
 use std::{io, path::Path};
 
-#[doc(hidden)]
 pub use answer::{Call, Refusal, answer};
 
 use crate::Node;

@@ -17,7 +17,6 @@ use septa_core::{
 
 use crate::system_error::{classify, describe};
 
-#[doc(hidden)]
 pub use septa_core::node::book_file::fuzz;
 pub use septa_core::node::book_file::{MAX_FILE_LEN, UnreadLines};
 

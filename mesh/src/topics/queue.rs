@@ -12,7 +12,6 @@ use crate::gossip::metrics::{DROPPED, QUEUED, QUEUED_BYTES};
 ///
 /// The author that takes the most room loses its oldest item. So a flood displaces nothing of a quiet author.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Queue<T> {
     max_items: usize,
     max_bytes: usize,

@@ -22,7 +22,6 @@ use core::time::Duration;
 
 pub use budget::Budget;
 use septa_core::ProtocolId;
-#[doc(hidden)]
 pub use splice::{Ends, Splice, Turn};
 
 /// The protocol of requests to a relay.

@@ -78,7 +78,6 @@ impl Journal {
     }
 
     /// Adds an entry that is not part of the trace hash.
-    #[doc(hidden)]
     pub fn log(&self, level: Level, text: &str) {
         if let Some(world) = self.world.upgrade() {
             world.sink.emit(Event::Log { host: self.host, level, text });

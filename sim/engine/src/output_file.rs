@@ -16,8 +16,11 @@ const START: u64 = 64 * 1024;
 /// The kind of content of a file.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
+    /// The faults of a run.
     Plan,
+    /// The page that shows a run.
     Report,
+    /// Every event of a run.
     Export,
 }
 
@@ -37,6 +40,7 @@ impl Kind {
         Ok(self.is_in(&text))
     }
 
+    /// Returns the words for this kind in an error.
     pub fn name(self) -> &'static str {
         match self {
             Self::Plan => "a plan",

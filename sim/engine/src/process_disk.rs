@@ -70,6 +70,7 @@ impl ProcessDisk {
         }))
     }
 
+    /// Opens an existing node.
     pub fn open(&self, target: Target<'_>) -> io::Result<Handle> {
         self.0.access(|tree| tree.open(target))
     }
@@ -79,6 +80,7 @@ impl ProcessDisk {
         self.0.access(|tree| tree.kind(target))
     }
 
+    /// Describes a node.
     pub fn metadata(&self, target: Target<'_>) -> io::Result<Metadata> {
         self.0.access(|tree| tree.metadata(target))
     }
@@ -96,14 +98,17 @@ impl ProcessDisk {
         self.0.access(|tree| tree.entries(folder))
     }
 
+    /// Returns the target of a symbolic link.
     pub fn read_link(&self, target: Target<'_>) -> io::Result<PathBuf> {
         self.0.access(|tree| tree.read_link(target))
     }
 
+    /// Returns the absolute path of a folder.
     pub fn path_of_folder(&self, folder: Target<'_>) -> io::Result<PathBuf> {
         self.0.access(|tree| tree.path_of_folder(folder))
     }
 
+    /// Sets the folder from which relative paths start.
     pub fn set_working_folder(&self, folder: Target<'_>) -> io::Result<()> {
         self.0.access(|tree| tree.set_working_folder(folder))
     }
@@ -113,6 +118,7 @@ impl ProcessDisk {
         self.0.access(|tree| Ok(tree.available()))
     }
 
+    /// Reads from `offset`, and returns the number of bytes. `label` names the file to faults.
     pub fn read_at(&self, handle: &Handle, label: &Path, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let error = self.0.meet_faults(Operation::Read, label);
         self.0.access(unless(error, |tree| {
@@ -137,6 +143,7 @@ impl ProcessDisk {
         self.0.write_counted(label, FileWrite::At(offset, bytes), unless(error, write))
     }
 
+    /// Cuts or extends a file.
     pub fn resize(&self, handle: &Handle, label: &Path, len: u64) -> io::Result<()> {
         self.0.write_with(label, FileWrite::SetLen(len), self.stamped(|tree| tree.resize(handle, len)))
     }
@@ -146,10 +153,12 @@ impl ProcessDisk {
         self.0.sync_time()
     }
 
+    /// Makes a file's content, or a folder's names, survive a power loss.
     pub fn sync(&self, handle: &Handle, label: &Path) -> io::Result<()> {
         self.0.sync_with(label, Some(handle.into()))
     }
 
+    /// Syncs every file and folder.
     pub fn sync_all(&self) -> io::Result<()> {
         self.0.sync_with(Path::new("all files"), None)
     }
@@ -163,22 +172,26 @@ impl ProcessDisk {
         self.0.tree(|tree| tree.missing_folder_sync(before))
     }
 
+    /// Creates a node with a name.
     pub fn create(&self, target: Target<'_>, new: NewNode) -> io::Result<Handle> {
         let create = self.stamped(|tree| tree.create(target, new));
         let path = label_of(target);
         self.0.change_name((Operation::Create, path), format_args!("creates {}", path.display()), create)
     }
 
+    /// Creates a node that is in no folder until it is linked.
     pub fn create_unnamed(&self, new: NewNode) -> io::Result<Handle> {
         self.0.access(self.stamped(|tree| tree.create_unnamed(new)))
     }
 
+    /// Gives a node a further name.
     pub fn link(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
         let link = self.stamped(|tree| tree.link(from, to));
         let [from, to] = [from, to].map(label_of);
         self.0.change_name((Operation::Link, to), format_args!("links {} as {}", from.display(), to.display()), link)
     }
 
+    /// Moves a node, and replaces any at the new name.
     pub fn rename(&self, from: Target<'_>, to: Target<'_>) -> io::Result<()> {
         let rename = self.stamped(|tree| tree.rename(from, to));
         let [from, to] = [from, to].map(label_of);
@@ -189,6 +202,7 @@ impl ProcessDisk {
         )
     }
 
+    /// Removes the name of a node.
     pub fn remove(&self, target: Target<'_>) -> io::Result<()> {
         let remove = self.stamped(|tree| tree.remove(target));
         let path = label_of(target);

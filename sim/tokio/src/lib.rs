@@ -18,7 +18,6 @@ mod named;
 )]
 mod platform;
 mod profile;
-#[doc(hidden)]
 pub mod rust_libp2p;
 mod self_check;
 

@@ -11,7 +11,6 @@ use crate::channel::{Config, Payload};
 
 /// Converts the messages of a channel to their wire form and back. It is separate from the channel so that a scheduler
 /// can compress without holding a lock.
-#[doc(hidden)]
 pub struct Codec {
     max_message_len: usize,
     #[cfg(feature = "zstd")]
@@ -20,7 +19,6 @@ pub struct Codec {
 
 /// A message of the application, with its wire form.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Encoded<'m> {
     /// Length in bytes, as passed by the application.
     pub(super) len: usize,
@@ -36,7 +34,6 @@ enum Wire<'m> {
 
 /// The received bytes are not a message in this form: the peer violated the protocol.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Malformed {
     /// The inflated message would exceed the limit.
     pub(super) is_too_long: bool,

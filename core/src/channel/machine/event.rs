@@ -67,7 +67,6 @@ pub enum Event {
 
 /// The position of a sender among those that wait for room in one queue.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[doc(hidden)]
 pub struct Place {
     /// The number of the queue. The next queue for the same peer issues the same tickets again.
     pub(super) queue: u64,

@@ -11,7 +11,6 @@ use crate::{ConnectionId, Format, FormatError, PeerId, channel::inboxes::InboxKe
 /// A message of [`Channel::lend`](super::Channel::lend).
 #[derive(Debug)]
 #[must_use = "pass it to `end_loan`, or its peer's later messages wait for ever"]
-#[doc(hidden)]
 pub struct Loan {
     pub(super) key: InboxKey,
     pub(super) connection: ConnectionId,

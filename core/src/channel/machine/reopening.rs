@@ -11,7 +11,6 @@ use crate::{PeerId, ProtocolId, node::Undelivered};
 /// The latest losses of dropped channels that no flush has returned.
 ///
 /// Each has the number of its channel. The scheduler numbers the channels in the order of their opening.
-#[doc(hidden)]
 #[derive(Default, Debug)]
 pub struct UntoldLosses(VecDeque<(u64, Undelivered)>);
 

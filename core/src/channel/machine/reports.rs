@@ -65,7 +65,6 @@ impl Loss {
 /// The losses that one handle of a shared channel knows of.
 ///
 /// As with `fsync` on Linux, each handle that exists at a loss gets the error once.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LossCursor {
     /// The serial number of the last loss before the handle was created.

@@ -328,7 +328,6 @@ impl<M: Unmanaged> Form<M> for Forwarder {
 
 /// The form of channels and requests, for [`Runnable`](super::Runnable).
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum AsUnmanaged {}
 
 impl<M: Protocol> Carrier<M> {

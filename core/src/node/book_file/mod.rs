@@ -13,7 +13,6 @@
 
 mod damage;
 mod entry;
-#[doc(hidden)]
 pub mod fuzz;
 mod headroom;
 mod reader;

@@ -65,7 +65,6 @@ pub(crate) struct Entry {
 
 /// Numbers of messages that were exchanged with a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[doc(hidden)]
 pub struct MessageCounts {
     pub(crate) received: u64,
     pub(crate) sent: u64,

@@ -16,7 +16,6 @@ impl Follower {
     }
 
     /// Counts a publication that has failed before its records were appended. For the driver.
-    #[doc(hidden)]
     pub fn count_failed_publication(&mut self, code: &'static str) {
         self.publications.count(code);
     }

@@ -119,7 +119,7 @@ impl Covered {
         if !requested.is_empty() && fired(FaultKind::Partition) > 0 && summary.stats.connections > 0 && !has_lost {
             warn("no partition outlasted a connection, which takes 20 to 35 s by default; let faults last longer");
         }
-        if let Some(runs) = summary.coverage().get(UNREAD) {
+        if let Some(runs) = summary.coverage.get(UNREAD) {
             warn(&format!("in {runs} of {} runs, {UNREAD}, so a loss or a dead service can pass", summary.runs));
         }
         if let Some(seed) = self.overdue_seed {

@@ -11,7 +11,7 @@ const MAX_LISTED: usize = 10;
 /// Returns a warning if a point of this kind never counted.
 pub(super) fn missed(kind: SiteKind, summary: &Summary) -> Option<String> {
     let mut sites = kind.sites();
-    sites.retain(|site| summary.coverage().get(site.name).is_none_or(|count| *count == 0));
+    sites.retain(|site| summary.coverage.get(site.name).is_none_or(|count| *count == 0));
     let verb = match kind {
         SiteKind::Sometimes => "held",
         SiteKind::FailPoint => "fired",

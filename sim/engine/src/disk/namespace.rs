@@ -28,7 +28,7 @@ pub struct Handle {
 
 /// Leads to a node, or to the place for a new one.
 #[derive(Clone, Copy, Debug)]
-#[allow(missing_docs, reason = "only a hidden module exports it")]
+#[allow(missing_docs, reason = "the variants are those of the `*at` calls of POSIX")]
 pub enum Target<'a> {
     Open(&'a Handle),
     Path {

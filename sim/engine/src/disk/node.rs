@@ -1,6 +1,6 @@
 //! A file, folder or symbolic link, apart from its names.
 
-#![allow(missing_docs, reason = "only a hidden module exports these types")]
+#![allow(missing_docs, reason = "the names are those of POSIX")]
 
 use std::{
     ffi::OsString,

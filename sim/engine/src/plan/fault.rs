@@ -230,9 +230,15 @@ pub enum Fault {
         host: NonZeroU32,
     },
     /// A line whose hosts have names. It is replaced when it is played, since only a scenario knows their numbers.
-    #[doc(hidden)]
     #[non_exhaustive]
-    Named { text: NamedText, kind: FaultKind, lasts: bool },
+    Named {
+        /// The line.
+        text: NamedText,
+        /// The kind of its fault.
+        kind: FaultKind,
+        /// Whether that fault lasts until it is healed.
+        lasts: bool,
+    },
     /// Suspends a host, as when a laptop's lid is closed. Lasting.
     ///
     /// It runs no code and is cut off. Its monotonic clock stands still and never catches up, while its calendar goes on.
@@ -395,7 +401,6 @@ impl Fault {
     }
 
     /// Returns the plain fault that an aimed or an unhealed one plays. Other faults are returned as they are.
-    #[doc(hidden)]
     pub fn unaimed(self) -> Self {
         let (Self::Aimed { host, kind, .. } | Self::Unhealed { host, kind }) = self else { return self };
         match kind {
@@ -408,7 +413,6 @@ impl Fault {
     }
 
     /// Whether the fault holds back traffic from one host to another.
-    #[doc(hidden)]
     pub fn cuts(&self, from: u32, to: u32) -> bool {
         let is_way = |one: &NonZeroU32, other: &NonZeroU32| (one.get(), other.get()) == (from, to);
         match self {

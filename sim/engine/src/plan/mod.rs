@@ -57,7 +57,6 @@ pub(crate) use call::{Call, DiskError, Effect, Keeps, Operation, Stop};
 pub use fault::{DialFault, Fault, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
 pub use kind::FaultKind;
-#[doc(hidden)]
 pub use names::fault_with_names;
 pub(crate) use names::number_hosts;
 pub use path::PathFault;
