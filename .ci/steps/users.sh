@@ -5,7 +5,7 @@
 readonly README_DEMO='cargo run -p septa --example reconnect'
 
 # Only for this repository.
-readonly UNPUBLISHED=(septa-benches septa-race-scenarios septa-tests bitswap chat counter glueberry ipns manual tunnel zoo)
+readonly UNPUBLISHED=(septa-benches septa-contract septa-race-scenarios septa-tests bitswap chat counter glueberry ipns manual tunnel zoo)
 
 demo() {
     as_in_readme "$README_DEMO"

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use septa_async_std::AsyncStdRuntime;
-use septa_driver::contract::Ends;
+use septa_contract::Ends;
 
 fn ends() -> Ends {
     let runtime = Arc::new(AsyncStdRuntime::new().unwrap());
     Ends::new(runtime.clone(), runtime, |case| async_std::task::block_on(case))
 }
 
-septa_driver::contract!(crate::ends());
-septa_driver::contract!(quic crate::ends());
-septa_driver::cluster_contract!(crate::ends());
-septa_driver::mesh_contract!(crate::ends());
-septa_driver::udp_contract!(crate::ends());
+septa_contract::contract!(crate::ends());
+septa_contract::contract!(quic crate::ends());
+septa_contract::cluster_contract!(crate::ends());
+septa_contract::mesh_contract!(crate::ends());
+septa_contract::udp_contract!(crate::ends());
 
 #[cfg(unix)]
 #[test]
 fn descriptors_run_out() {
-    septa_driver::contract::descriptors_run_out("descriptors_run_out", ends);
+    septa_contract::descriptors_run_out("descriptors_run_out", ends);
 }

@@ -100,7 +100,7 @@
 )]
 
 extern crate alloc;
-#[cfg(any(test, feature = "testing"))]
+#[cfg(feature = "fuzzer")]
 extern crate std;
 
 mod any_error;
@@ -147,7 +147,7 @@ pub mod shares;
 pub mod signed_envelope;
 mod stream_id;
 pub mod sync;
-#[cfg(any(test, feature = "testing"))]
+#[cfg(feature = "fuzzer")]
 pub mod testing;
 #[cfg(feature = "json")]
 pub mod text_file;

@@ -48,8 +48,6 @@ mod congestion;
 mod connection;
 #[cfg(feature = "content")]
 pub mod content;
-#[cfg(feature = "contract")]
-pub mod contract;
 mod decoding;
 #[cfg(feature = "dht")]
 pub mod dht;

@@ -31,6 +31,7 @@
 //! crate `septa` has the same simulator without them.
 #![forbid(unsafe_code)]
 
+pub mod direct;
 pub mod scenarios;
 pub mod suite;
 
@@ -40,7 +41,7 @@ pub use septa_sim_engine::{
     Boot, Broken, Campaign, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure, FastCrypto,
     Filtering, Findings, Journal, LinkOptions, Mapping, Menu, NatOptions, Order, Outcome, PLAN_VARIABLE, Panicked,
     RUNS_THAT_PROVE, Referee, Router, Run, SEED_VARIABLE, Scenario, Simulation, Stalled, Stats, Summary, TraceHash,
-    Unplayable, check, direct, main, minimize, plan, plan_of, play, play_exported, play_recorded, report,
+    Unplayable, check, main, minimize, plan, plan_of, play, play_exported, play_recorded, report,
 };
 use septa_sim_engine::{ip_of, without_peers};
 pub use septa_sim_engine::{output_file, play_explained};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use septa_driver::contract::Ends;
+use septa_contract::Ends;
 use septa_tokio::TokioRuntime;
 use tokio::runtime::Builder;
 
@@ -16,11 +16,11 @@ fn ends(mut builder: Builder) -> Ends {
 }
 
 mod multi_thread {
-    septa_driver::contract!(crate::sockets::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::contract!(crate::sockets::ends(tokio::runtime::Builder::new_multi_thread()));
 }
 
 /// Hosts on the sockets of the feature `mio`, with each other and with nodes on tokio.
 #[cfg(unix)]
 mod on_mio {
-    septa_driver::contract!(nodes crate::sockets::ends(tokio::runtime::Builder::new_current_thread()).on_mio());
+    septa_contract::contract!(nodes crate::sockets::ends(tokio::runtime::Builder::new_current_thread()).on_mio());
 }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use septa_driver::contract::Ends;
+use septa_contract::Ends;
 use septa_tokio::TokioRuntime;
 use tokio::runtime::Builder;
 
@@ -18,34 +18,34 @@ fn ends(mut builder: Builder) -> Ends {
 }
 
 mod multi_thread {
-    septa_driver::contract!(quic crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
-    septa_driver::contract!(websocket crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
-    septa_driver::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
-    septa_driver::mesh_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
-    septa_driver::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::contract!(quic crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::contract!(websocket crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::mesh_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_contract::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
 }
 
 mod current_thread {
-    septa_driver::contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
-    septa_driver::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
-    septa_driver::mesh_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
-    septa_driver::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
+    septa_contract::contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
+    septa_contract::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
+    septa_contract::mesh_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
+    septa_contract::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
 }
 
 /// Hosts on the sockets of the feature `mio`, with each other and with nodes on tokio.
 #[cfg(unix)]
 mod on_mio {
-    fn ends() -> septa_driver::contract::Ends {
+    fn ends() -> septa_contract::Ends {
         super::ends(tokio::runtime::Builder::new_current_thread()).on_mio()
     }
 
-    septa_driver::contract!(quic crate::contract::on_mio::ends());
-    septa_driver::cluster_contract!(nodes crate::contract::on_mio::ends());
-    septa_driver::mesh_contract!(nodes crate::contract::on_mio::ends());
+    septa_contract::contract!(quic crate::contract::on_mio::ends());
+    septa_contract::cluster_contract!(nodes crate::contract::on_mio::ends());
+    septa_contract::mesh_contract!(nodes crate::contract::on_mio::ends());
 }
 
 #[cfg(unix)]
 #[test]
 fn descriptors_run_out() {
-    septa_driver::contract::descriptors_run_out("contract::descriptors_run_out", || ends(Builder::new_multi_thread()));
+    septa_contract::descriptors_run_out("contract::descriptors_run_out", || ends(Builder::new_multi_thread()));
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use septa_async_std::AsyncStdRuntime;
-use septa_driver::{Runtime, contract::Ends};
+use septa_contract::Ends;
+use septa_driver::Runtime;
 use septa_smol::SmolRuntime;
 use septa_tokio::TokioRuntime;
 
@@ -30,7 +31,7 @@ fn with_tokio(ends: impl FnOnce(Arc<dyn Runtime>) -> [Arc<dyn Runtime>; 2]) -> E
 macro_rules! pair {
     ($name:ident, $ends:expr) => {
         mod $name {
-            septa_driver::contract!({
+            septa_contract::contract!({
                 use crate::cross_runtime::*;
                 with_tokio($ends)
             });

@@ -196,14 +196,7 @@ impl Connection {
     }
 
     fn quic_secured(&mut self, event: quic::Event) {
-        let quic::Event::Secured {
-            public_key,
-            has_own_certificate,
-            channel_binding,
-            suite,
-            is_septa,
-        } = event
-        else {
+        let quic::Event::Secured { public_key, has_own_certificate, channel_binding, suite, is_septa } = event else {
             return;
         };
         let Phase::QuicHandshake(_) = self.phase else { return };

@@ -208,17 +208,8 @@ fn drain_noise(handshake: &mut noise::Handshake, out: &mut Vec<u8>) {
 
 impl Established {
     fn by_noise(finished: noise::Finished) -> Self {
-        let noise::Finished {
-            peer,
-            public_key,
-            handshake_hash,
-            muxer,
-            is_septa,
-            sealer,
-            opener,
-            is_twin,
-            window,
-        } = finished;
+        let noise::Finished { peer, public_key, handshake_hash, muxer, is_septa, sealer, opener, is_twin, window } =
+            finished;
         let public_key = unless_inlined(peer, public_key);
         let channel_binding = handshake_hash;
         let window = window.and_then(|window| u32::try_from(window).ok());

@@ -58,7 +58,7 @@ pub trait Dialogue: Protocol {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct DialogueId(pub(crate) u64);
 
-#[cfg(any(test, feature = "testing"))]
+#[cfg(feature = "fuzzer")]
 impl DialogueId {
     /// Creates an id, for a unit test of a machine.
     pub fn numbered(number: u64) -> Self {

@@ -100,7 +100,7 @@ pub struct Question {
 #[doc(alias("RequestId", "InboundRequestId"))]
 pub struct Inquiry(pub(crate) u64);
 
-#[cfg(any(test, feature = "testing"))]
+#[cfg(feature = "fuzzer")]
 impl Inquiry {
     /// Creates a request id, for a unit test of a machine.
     pub fn numbered(number: u64) -> Self {

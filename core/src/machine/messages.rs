@@ -98,7 +98,7 @@ pub struct Peer(pub(crate) usize);
 
 impl Peer {
     /// Creates the peer with this number, for a unit test of a machine.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(feature = "fuzzer")]
     pub fn new(index: usize) -> Self {
         Self(index)
     }
@@ -129,7 +129,7 @@ impl Out {
     }
 
     /// Creates a collector whose [`drain`](Self::drain) returns single messages, for a unit test of a machine.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(feature = "fuzzer")]
     pub fn unframed() -> Self {
         Self { is_framed: false, ..Self::framed() }
     }

@@ -184,11 +184,7 @@ impl Credentials {
     }
 
     /// Encodes this end's handshake payload.
-    pub(super) fn payload_with<'m>(
-        &self,
-        muxers: impl IntoIterator<Item = &'m ProtocolId>,
-        is_septa: bool,
-    ) -> Vec<u8> {
+    pub(super) fn payload_with<'m>(&self, muxers: impl IntoIterator<Item = &'m ProtocolId>, is_septa: bool) -> Vec<u8> {
         payload::encode(&self.public_key.to_protobuf(), &self.signature, muxers, is_septa)
     }
 }

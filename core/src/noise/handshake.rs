@@ -357,14 +357,7 @@ impl Handshake {
         let muxer = choose(&payload.muxers, &self.muxers)?;
         let is_twin = peer == self.credentials.peer_id() && remote.static_key != *self.credentials.key_pair().public();
         let window = payload.muxers.window;
-        Ok(Verified {
-            peer,
-            public_key,
-            muxer,
-            is_septa: payload.muxers.is_septa,
-            is_twin,
-            window,
-        })
+        Ok(Verified { peer, public_key, muxer, is_septa: payload.muxers.is_septa, is_twin, window })
     }
 
     fn fail(&mut self, error: Error) {
@@ -378,17 +371,7 @@ impl Handshake {
 impl Verified {
     fn finished(self, handshake_hash: [u8; 32], sealer: Sealer, opener: Opener) -> State {
         let Self { peer, public_key, muxer, is_septa, is_twin, window } = self;
-        let finished = Finished {
-            peer,
-            public_key,
-            handshake_hash,
-            muxer,
-            is_septa,
-            sealer,
-            opener,
-            is_twin,
-            window,
-        };
+        let finished = Finished { peer, public_key, handshake_hash, muxer, is_septa, sealer, opener, is_twin, window };
         State::Finished(Box::new(finished))
     }
 }

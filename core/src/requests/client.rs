@@ -278,7 +278,9 @@ impl Client {
     /// Gives a peer's multiplexed stream no more requests if its connection will not last.
     fn check_current(&mut self, io: &mut Io<'_>, id: PeerId) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if let Some(replaced) = peer.current.take_if(|current| !io.transport.usability(current.connection).takes_streams) {
+        if let Some(replaced) =
+            peer.current.take_if(|current| !io.transport.usability(current.connection).takes_streams)
+        {
             self.due_streams.push(replaced);
         }
         if mem::take(&mut peer.is_changed)

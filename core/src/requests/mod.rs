@@ -410,7 +410,7 @@ impl Unmanaged for Requests {
         self.server.release_all(io, &self.setup);
     }
 
-    #[cfg(feature = "testing")]
+    #[cfg(feature = "fuzzer")]
     fn has_length_prefix(&self) -> bool {
         self.setup.has_length_prefix
     }

@@ -1,66 +1,29 @@
 //! Helpers for tests, simulations and fuzzers.
 //!
-//! Requires the feature `testing`, which only adds items and weakens nothing: the helpers run the same code as a
-//! release build.
+//! The feature `fuzzer` has the fuzzer and the swarm, which applications use. The feature `testing` adds the rest. Both
+//! only add items and weaken nothing: the helpers run the same code as a release build.
 #![allow(clippy::panic, reason = "a test helper reports a broken expectation by panicking")]
 
-#[cfg(feature = "testing")]
 pub mod fuzz;
+#[cfg(feature = "testing")]
 pub mod hosts;
+#[cfg(feature = "testing")]
+mod keys;
+#[cfg(feature = "testing")]
 pub mod machines;
+#[cfg(feature = "testing")]
 mod pair;
+#[cfg(feature = "testing")]
 mod raw_peer;
 pub mod swarm;
 #[cfg(feature = "testing")]
 pub mod to_node;
 
-use alloc::{sync::Arc, vec::Vec};
-
-pub use pair::{Cuts, End, Pair, PairConfig, Side};
-pub use raw_peer::RawPeer;
-
-#[cfg(feature = "aws-lc-rs")]
-use crate::crypto::AwsLc;
-use crate::{
-    Identity, Seed,
-    crypto::{Provider, RustCrypto},
-    noise::Credentials,
+#[cfg(feature = "testing")]
+pub(crate) use self::keys::default_provider;
+#[cfg(feature = "testing")]
+pub use self::{
+    keys::{credentials, credentials_with, identity, providers},
+    pair::{Cuts, End, Pair, PairConfig, Side},
+    raw_peer::RawPeer,
 };
-
-/// Returns the identity whose private key is the byte `number`, repeated 32 times.
-pub fn identity(number: u8) -> Identity {
-    Identity::from_ed25519_seed([number; 32])
-}
-
-/// Returns every provider that is compiled in, [`RustCrypto`] first.
-pub fn providers() -> Vec<Arc<dyn Provider>> {
-    let rust_crypto: Arc<dyn Provider> = Arc::new(RustCrypto);
-    Vec::from([
-        rust_crypto,
-        #[cfg(feature = "aws-lc-rs")]
-        Arc::new(AwsLc),
-    ])
-}
-
-/// Returns the provider of a [`Pair`] or a [`RawPeer`] that names none.
-///
-/// This crate's own tests take the assembly of AWS-LC. They are often unoptimised, and RustCrypto's generic cipher would
-/// then take most of their time. The tests of `crypto` and `noise` run with each provider.
-pub(crate) fn default_provider() -> Arc<dyn Provider> {
-    #[cfg(feature = "aws-lc-rs")]
-    if cfg!(test) {
-        return Arc::new(AwsLc);
-    }
-    Arc::new(RustCrypto)
-}
-
-/// Returns credentials of [`identity`]`(number)` with a static key that depends on `number` only.
-pub fn credentials(number: u8) -> Arc<Credentials> {
-    credentials_with(number, Arc::new(RustCrypto))
-}
-
-/// Returns [`credentials`] that use `provider`. The keys do not depend on the provider.
-pub fn credentials_with(number: u8, provider: Arc<dyn Provider>) -> Arc<Credentials> {
-    let seed = Seed::from_bytes([number; 32]);
-    Arc::new(Credentials::new(&identity(number), provider, seed))
-}

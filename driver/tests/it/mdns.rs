@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
+use septa_contract::Embedded;
 use septa_core::testing::identity;
 use septa_driver::{
     Node, Runtime,
-    contract::Embedded,
     mesh::{Mesh, mdns::Config},
     node::{Component, Event, Provenance, Subscription},
     runtime::{BoxFuture, InterfaceAddr, Transmit, UdpBind, UdpSocket},

@@ -12,6 +12,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
+use septa_contract::{Embedded, world::ECHO};
 use septa_core::{
     host::{self, Running},
     multiaddr::Transport::{self, Quic, Tcp},
@@ -23,7 +24,6 @@ use septa_core::{
 use septa_driver::{
     Stream,
     channel::Received,
-    contract::{Embedded, world::ECHO},
     node::{Component, Event, EventFilter, EventKind, Intent, Subscription},
     prelude::*,
 };

@@ -7,6 +7,7 @@ use futures_util::{
     FutureExt,
     future::{self, join, join3},
 };
+use septa_contract::registry::Workplace;
 use septa_core::{
     Instant, PeerId, ProtocolId, connection,
     host::Event,
@@ -16,7 +17,6 @@ use septa_core::{
 use septa_driver::{
     Node,
     content::{Content, ContentError},
-    contract::registry::Workplace,
     dht::Dht,
     machine::{Exchange, Failure, Inquiry, Protocol, Question, Reply, Violation},
     node::ShutdownError,

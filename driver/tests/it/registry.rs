@@ -3,9 +3,9 @@
 use std::{assert_matches, fs, path::PathBuf, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future};
+use septa_contract::registry::Workplace;
 use septa_core::testing::identity;
 use septa_driver::{
-    contract::registry::Workplace,
     dht::{self, Dht},
     mesh::{Group, Key},
     prelude::*,

@@ -2,11 +2,13 @@
 
 use std::{fmt, ops::Deref, sync::Arc};
 
+use septa_contract::world;
 use septa_core::Multiaddr;
-pub(crate) use septa_core::connection::codes::connection::NO_ERROR;
-pub(crate) use septa_driver::contract::world::{ECHO, OTHER, echo, pattern, read_to_end};
-use septa_driver::{EndpointBuilder, contract::world};
+use septa_driver::EndpointBuilder;
 use septa_sim::{Cut, LinkOptions, Order, Simulation};
+
+pub(crate) use septa_contract::world::{ECHO, OTHER, echo, pattern, read_to_end};
+pub(crate) use septa_core::connection::codes::connection::NO_ERROR;
 
 /// The parameters that tests vary. None of them must change what an application observes.
 #[derive(Clone, Copy)]

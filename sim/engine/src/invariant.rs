@@ -51,7 +51,7 @@ fn split_hints(text: &str) -> (&str, &str) {
 const GIST: (usize, usize) = (12, 100);
 
 /// Returns the first words of a message without their digits, which identify a failure across runs.
-pub(crate) fn gist(text: &str) -> String {
+pub fn gist(text: &str) -> String {
     let (words, characters) = GIST;
     // Hints differ between runs with the same bug.
     let (text, _) = split_hints(text);

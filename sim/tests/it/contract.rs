@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use septa_driver::contract::Ends;
+use septa_contract::Ends;
 use septa_sim::{Cut, LinkOptions, Order, Simulation};
 
 fn ends(order: Order, link: LinkOptions) -> Ends {
@@ -17,9 +17,9 @@ fn ends(order: Order, link: LinkOptions) -> Ends {
 }
 
 mod in_order {
-    septa_driver::contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
-    septa_driver::cluster_contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
-    septa_driver::mesh_contract!(simulated crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
+    septa_contract::contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
+    septa_contract::cluster_contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
+    septa_contract::mesh_contract!(simulated crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
 }
 
 fn at_random() -> Ends {
@@ -28,10 +28,10 @@ fn at_random() -> Ends {
 }
 
 mod at_random {
-    septa_driver::contract!(crate::contract::at_random());
-    septa_driver::contract!(quic crate::contract::at_random());
-    septa_driver::contract!(websocket crate::contract::at_random());
-    septa_driver::cluster_contract!(crate::contract::at_random());
-    septa_driver::mesh_contract!(simulated crate::contract::at_random());
-    septa_driver::udp_contract!(simulated crate::contract::at_random());
+    septa_contract::contract!(crate::contract::at_random());
+    septa_contract::contract!(quic crate::contract::at_random());
+    septa_contract::contract!(websocket crate::contract::at_random());
+    septa_contract::cluster_contract!(crate::contract::at_random());
+    septa_contract::mesh_contract!(simulated crate::contract::at_random());
+    septa_contract::udp_contract!(simulated crate::contract::at_random());
 }

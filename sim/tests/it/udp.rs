@@ -8,10 +8,8 @@ use std::{
     time::Duration,
 };
 
-use septa_driver::{
-    contract::udp::{bind, recv},
-    runtime::{Transmit, UdpBind, UdpSocket},
-};
+use septa_contract::udp::{bind, recv};
+use septa_driver::runtime::{Transmit, UdpBind, UdpSocket};
 use septa_sim::{
     LinkOptions, Simulation,
     plan::{Fault, Timed},

@@ -237,7 +237,8 @@ impl Senders {
             match gone {
                 None => {
                     let now = turn.io.now;
-                    let evictable_from = sender.evictable_from().filter(|_| !turn.io.transport.standing(&peer).resists_eviction);
+                    let evictable_from =
+                        sender.evictable_from().filter(|_| !turn.io.transport.standing(&peer).resists_eviction);
                     self.evictable.update(peer, evictable_from.filter(|from| *from <= now));
                     self.deadlines.update(peer, earlier(sender.deadline(), evictable_from.filter(|from| *from > now)));
                     continue;

@@ -138,7 +138,8 @@ impl Conversation {
 
         // Deep buffers take the sender's bytes in steps that can be further apart than the timeout.
         let is_sending = self.role == Role::Listener && self.has_request;
-        let has_backlog = is_sending && stream.is_some_and(|stream| cx.transport.activity(stream.connection).may_have_backlog);
+        let has_backlog =
+            is_sending && stream.is_some_and(|stream| cx.transport.activity(stream.connection).may_have_backlog);
         progress.check(cx.now, moved, has_backlog)
     }
 

@@ -76,7 +76,7 @@ impl<M: Exchange> Form<M> for Exchanges {
         Form::<Adapter<'_, M>>::poll_timeout(&self.dialogues)
     }
 
-    #[cfg(feature = "testing")]
+    #[cfg(feature = "fuzzer")]
     fn has_length_prefix(&self, machine: &M) -> bool {
         machine.has_length_prefix()
     }

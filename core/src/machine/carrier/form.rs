@@ -91,7 +91,7 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
         true
     }
 
-    #[cfg(feature = "testing")]
+    #[cfg(feature = "fuzzer")]
     fn has_length_prefix(&self, _: &M) -> bool {
         true
     }

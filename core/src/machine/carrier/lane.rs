@@ -235,7 +235,10 @@ impl Lane {
     /// Whether a Septa peer has ended its own stream and an earlier outbound one, as when it moves to another connection.
     pub(super) fn is_forgotten(&self, transport: &mut dyn Transport) -> bool {
         let Some(Outbound { stream, .. }) = self.outbound else { return false };
-        self.protocol.is_some() && self.inbound.is_none() && self.failures > 0 && transport.usability(stream.connection).is_septa
+        self.protocol.is_some()
+            && self.inbound.is_none()
+            && self.failures > 0
+            && transport.usability(stream.connection).is_septa
     }
 
     /// Returns the outbound stream if it has carried messages that the peer may have parked.

@@ -371,7 +371,7 @@ impl<M: Protocol> Carrier<M> {
 }
 
 /// For the fuzzer.
-#[cfg(feature = "testing")]
+#[cfg(feature = "fuzzer")]
 impl<M: Protocol> Carrier<M> {
     /// Whether a message follows its length. If not, it ends with its stream.
     pub(crate) fn has_length_prefix(&self) -> bool {

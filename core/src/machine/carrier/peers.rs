@@ -218,7 +218,10 @@ impl Peers {
         let Some(known) = cx.shared.connected.get_mut(&peer) else { return };
         let Some(connection_info) = cx.transport.arrival(known.connection) else { return };
         let revision = connection_info.info.as_ref().map_or(0, |info| info.revision());
-        if revision == 0 && self.identifying.is_set(peer) && !cx.transport.activity(known.connection).has_identify_failed {
+        if revision == 0
+            && self.identifying.is_set(peer)
+            && !cx.transport.activity(known.connection).has_identify_failed
+        {
             return;
         }
         match (known.revision.replace(revision), &connection_info.info) {
@@ -297,8 +300,11 @@ impl Peers {
                     }
                 }
                 Wish::LastHeard(peer) => {
-                    let at =
-                        cx.shared.connected.get(&peer).and_then(|known| cx.transport.activity(known.connection).last_received);
+                    let at = cx
+                        .shared
+                        .connected
+                        .get(&peer)
+                        .and_then(|known| cx.transport.activity(known.connection).last_received);
                     // On another thread, bytes can arrive after the round has begun.
                     machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
                 }

@@ -75,7 +75,7 @@ pub(crate) trait Unmanaged: Protocol {
     /// Lowers the limits before the first round, and returns the most heap that the machine can then use, in bytes.
     fn bound_heap(&mut self, scale: Scale) -> usize;
 
-    #[cfg(feature = "testing")]
+    #[cfg(feature = "fuzzer")]
     fn has_length_prefix(&self) -> bool {
         true
     }
@@ -320,7 +320,7 @@ impl<M: Unmanaged> Form<M> for Forwarder {
         self.rechecks.next()
     }
 
-    #[cfg(feature = "testing")]
+    #[cfg(feature = "fuzzer")]
     fn has_length_prefix(&self, machine: &M) -> bool {
         machine.has_length_prefix()
     }

@@ -96,5 +96,6 @@ impl Client {
 /// Over QUIC, each request keeps its stream, so that neither a lost packet nor a long response holds up the others.
 fn can_share(io: &mut Io<'_>, exchange: StreamId) -> bool {
     let Some(arrival) = io.transport.arrival(exchange.connection) else { return false };
-    io.transport.usability(exchange.connection).is_septa && arrival.remote.protocols().all(|part| part != Protocol::QuicV1)
+    io.transport.usability(exchange.connection).is_septa
+        && arrival.remote.protocols().all(|part| part != Protocol::QuicV1)
 }

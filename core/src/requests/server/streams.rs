@@ -110,8 +110,8 @@ impl Server {
             if let Some(inbound) = self.streams.get_mut(&stream) {
                 inbound.has_response &= inbound.has_output();
                 // A close waits for one more turn, which writes the latest answers and ends a shared stream.
-                let needs_turn =
-                    inbound.requests.takes_more() && (inbound.shared.is_some() || !io.transport.usability(stream.connection).is_closing);
+                let needs_turn = inbound.requests.takes_more()
+                    && (inbound.shared.is_some() || !io.transport.usability(stream.connection).is_closing);
                 inbound.hold.set(io.transport, stream, inbound.has_response || needs_turn);
                 count_messages(io, &mut inbound.requests, stream);
                 if self.mode == Mode::Multiplexed || inbound.shared.is_some() {
@@ -170,7 +170,10 @@ impl Server {
     fn carry(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<Ending> {
         // Named requests fail instead of being sent again, because a server can end its callers' wait by a disconnect.
         let inbound = self.streams.get(&stream)?;
-        if inbound.shared.is_some() && inbound.requests.takes_more() && io.transport.usability(stream.connection).is_closing {
+        if inbound.shared.is_some()
+            && inbound.requests.takes_more()
+            && io.transport.usability(stream.connection).is_closing
+        {
             self.settle(stream, |requests, wake| requests.go_away(wake));
         }
         self.write_parts(io, setup, stream);

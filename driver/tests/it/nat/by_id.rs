@@ -3,10 +3,10 @@
 use std::assert_matches;
 
 use futures_util::future::join_all;
+use septa_contract::world::ECHO;
 use septa_core::{Format, Identity, Multiaddr, channel::Received, node::Provenance};
 use septa_driver::{
     Node,
-    contract::world::ECHO,
     dht::{self, Dht},
     mesh::{Mesh, PeerChange},
     nat::{Path, RelayConfig},

@@ -3,9 +3,9 @@
 use std::assert_matches;
 
 use futures_util::future::join;
+use septa_contract::world::{ECHO, pattern, read_to_end};
 use septa_driver::{
     channel::Received,
-    contract::world::{ECHO, pattern, read_to_end},
     node::{EventFilter, EventKind},
 };
 

@@ -2,7 +2,8 @@
 
 use std::net::Ipv6Addr;
 
-use septa_driver::{NodeBuilder, contract::world::ECHO};
+use septa_contract::world::ECHO;
+use septa_driver::NodeBuilder;
 
 use super::{Internet, SECOND, SYMMETRIC, assert_echoes, tcp, unlimited};
 

@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::{join, join_all, join4};
+use septa_contract::world::{ECHO, read_to_end};
 use septa_core::ProtocolId;
 use septa_driver::{
     Channel,
     channel::{ChannelOptions, Received},
-    contract::world::{ECHO, read_to_end},
     mesh::Mesh,
     nat::Path,
     node::Intent,

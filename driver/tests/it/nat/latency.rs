@@ -9,8 +9,8 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt};
+use septa_contract::world::ECHO;
 use septa_core::{Multiaddr, ProtocolId, connection::DialSecurity};
-use septa_driver::contract::world::ECHO;
 use septa_sim::LinkOptions;
 
 use super::{HOME, Internet, SECOND, TestNode, unlimited};

@@ -3,10 +3,10 @@
 use std::{assert_matches, time::Duration};
 
 use futures_util::future::join;
+use septa_contract::world::ECHO;
 use septa_driver::{
     OpenStreamError,
     channel::Received,
-    contract::world::ECHO,
     nat::{CircuitLimit, Path, RelayConfig},
     node::{Event, OpenError, PeerState, ReachError},
 };

@@ -24,10 +24,10 @@ use std::{
 };
 
 use futures_util::future::{Either, select};
+use septa_contract::world::{ECHO, echo};
 use septa_core::{Identity, Instant, Multiaddr};
 use septa_driver::{
     Node, NodeBuilder, Stream,
-    contract::world::{ECHO, echo},
     nat::RelayConfig,
     node::{Event, EventFilter, EventKind, Subscription},
     runtime::Runtime,

@@ -2,6 +2,8 @@
 
 use std::{assert_matches, collections::BTreeSet, net::IpAddr, time::Duration};
 
+use Scheduler::{Async, Host};
+use septa_contract::{Embedded, Network, world::ECHO};
 use septa_core::{
     Identity, Multiaddr, PeerId,
     connection::{OpenError, ReadError},
@@ -9,10 +11,7 @@ use septa_core::{
     machine::AcceptError,
     node::{self, Component, Intent, Path, Undelivered, UndeliveredCause},
 };
-use septa_driver::{
-    contract::{Embedded, Network, world::ECHO},
-    nat::{Reachability, Reason, RelayConfig},
-};
+use septa_driver::nat::{Reachability, Reason, RelayConfig};
 use septa_nat::{Config, Nat};
 use septa_sim::NatOptions;
 
@@ -25,8 +24,6 @@ enum Scheduler {
     Async,
     Host,
 }
-
-use Scheduler::{Async, Host};
 
 const MIXES: [[Scheduler; 3]; 4] =
     [[Host, Host, Host], [Host, Async, Async], [Async, Host, Async], [Async, Async, Host]];

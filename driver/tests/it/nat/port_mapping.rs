@@ -1,5 +1,6 @@
 //! Nodes and hosts that ask their routers to forward ports.
 
+use septa_contract::Embedded;
 use septa_core::{
     Identity, PeerId,
     host::{self, Running},
@@ -7,7 +8,6 @@ use septa_core::{
     node::Component,
 };
 use septa_driver::{
-    contract::Embedded,
     nat::{PortMapError, Reachability, Reason, RelayConfig},
     node::{Event, EventFilter, EventKind},
 };

@@ -1,7 +1,8 @@
 //! The bytes and seconds that a relay with the default limits gives to a circuit.
 
 use futures_util::future::join;
-use septa_driver::{Stream, contract::world::pattern, nat::RelayConfig};
+use septa_contract::world::pattern;
+use septa_driver::{Stream, nat::RelayConfig};
 
 use super::{Internet, LATENCY, SECOND, by_hand::Client};
 

@@ -7,10 +7,10 @@ use std::{
     time::Duration,
 };
 
+use septa_contract::world::ECHO;
 use septa_core::{Identity, Multiaddr};
 use septa_driver::{
     FileStorage, Node,
-    contract::world::ECHO,
     nat::{Path, RelayConfig},
     node::{Component, Event, EventFilter, EventKind, Intent, Subscription},
     runtime::Runtime,

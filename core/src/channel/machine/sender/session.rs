@@ -258,7 +258,9 @@ impl Sender {
         let has_all = session.last.received == self.outbox.sent_in_session()
             || (session.last.waiting() > 0 && io.transport.confirm_arrival(stream));
         // A reader that is only busy must not cost a program its messages because the program has dropped the handle.
-        let is_kept = self.outbox.is_finished() && io.now < self.link.kept_until && !io.transport.usability(stream.connection).is_closing;
+        let is_kept = self.outbox.is_finished()
+            && io.now < self.link.kept_until
+            && !io.transport.usability(stream.connection).is_closing;
         match self.link.leaves_at {
             None => {
                 self.link.kept_until = io.now.saturating_add(turn.setup.options.keep);
