@@ -25,7 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 async fn converse() -> Result<(), Box<dyn Error>> {
     let seed = env::args().nth(1).map(|addr| addr.parse()).transpose()?;
-    let builder = Node::builder(septa_tokio::new_identity()?);
+    let builder = Node::builder(septa_driver::adapter::new_identity()?);
     #[cfg(traced)]
     let builder = {
         use septa_core::trace::{Propagator, TraceContext};

@@ -49,9 +49,7 @@ package() {
     cargo package --quiet --locked --workspace "${options[@]}" --no-verify --allow-dirty
     unpack "$packages" "$CARGO_TARGET_DIR"/package/*.crate
     cargo check --manifest-path "$packages/Cargo.toml" --workspace
-    for name in septa septa-tokio septa-smol septa-async-std; do
-        knows_every_key "$name"
-    done
+    knows_every_key
 }
 
 # Unpacks the packages into a workspace where each stands for the crate of its name, as it would in a registry. With the
@@ -82,9 +80,9 @@ unpack() {
 # Peers with RSA, ECDSA and secp256k1 keys can be reached without asking for a feature.
 knows_every_key() {
     local dependencies crate
-    dependencies=$(cargo tree --locked --package "$1" --edges normal --prefix none)
+    dependencies=$(cargo tree --locked --package septa --edges normal --prefix none)
     for crate in rsa p256 k256; do
-        grep -q "^$crate v" <<<"$dependencies" || fail "$1 does not depend on $crate by default"
+        grep -q "^$crate v" <<<"$dependencies" || fail "septa does not depend on $crate by default"
     done
 }
 

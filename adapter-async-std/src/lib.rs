@@ -9,11 +9,10 @@
 mod runtime;
 
 pub use runtime::AsyncStdRuntime;
-use septa_driver::adapter;
-pub use septa_driver::adapter::{BuildError, IdentityError, load_or_create_identity, new_identity};
-#[doc(inline)]
-pub use septa_driver::prelude::*;
-pub use {septa_core, septa_driver};
+use septa_driver::{
+    Endpoint, EndpointBuilder, Node, NodeBuilder,
+    adapter::{self, BuildError},
+};
 
 /// Starts a node on async-std, with a new identity and the default settings.
 ///

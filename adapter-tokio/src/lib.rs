@@ -17,12 +17,11 @@ pub use pipe::pipe;
 pub use runtime::TokioRuntime;
 #[cfg(feature = "s3")]
 pub use s3::SnapshotBucket;
-use septa_driver::adapter;
-pub use septa_driver::adapter::{BuildError, IdentityError, load_or_create_identity, new_identity};
-#[doc(inline)]
-pub use septa_driver::prelude::*;
+use septa_driver::{
+    Endpoint, EndpointBuilder, Node, NodeBuilder,
+    adapter::{self, BuildError},
+};
 pub use stream::TokioStream;
-pub use {septa_core, septa_driver};
 
 /// Starts a node on the current tokio runtime, with a new identity and the default settings.
 ///

@@ -14,8 +14,9 @@ use septa_core::{
     Multiaddr, PeerId,
     node::{Changes, Provenance, Snapshot},
 };
-use septa_tokio::{
-    FileStorage, Node, NodeBuilder, NodeLimits, Storage,
+use septa_driver::{
+    FileStorage, Node, NodeBuilder, Storage,
+    node::NodeLimits,
     storage::{Loaded, Recovered, StorageError, Update},
 };
 use tokio::runtime::{Builder, Runtime};
@@ -53,7 +54,7 @@ fn runtime() -> Runtime {
 }
 
 fn builder() -> NodeBuilder {
-    Node::builder(septa_tokio::new_identity().expect("randomness"))
+    Node::builder(septa_driver::adapter::new_identity().expect("randomness"))
 }
 
 /// Returns the time of a graceful shutdown. The peers are nodes on another runtime.
@@ -121,7 +122,8 @@ fn change_book(folder: &Path, peers: usize, changes: usize) {
         let builder = builder().storage(storage).limits(NodeLimits { store_interval, ..NodeLimits::default() });
         (septa_tokio::build_node(builder).expect("a node"), stores)
     };
-    let ids: Vec<PeerId> = (0..peers).map(|_| septa_tokio::new_identity().expect("randomness").peer_id()).collect();
+    let ids: Vec<PeerId> =
+        (0..peers).map(|_| septa_driver::adapter::new_identity().expect("randomness").peer_id()).collect();
     // Nothing dials a peer that only has an address.
     let address: Multiaddr = "/ip4/127.0.0.1/tcp/4001".parse().expect("an address");
     let (node, _) = start_node(TIMEOUT);

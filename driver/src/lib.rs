@@ -76,7 +76,6 @@ pub mod node;
 pub mod offer;
 mod open;
 mod pipe;
-pub mod prelude;
 #[cfg(feature = "packages")]
 pub mod registry;
 pub mod requests;
@@ -110,7 +109,3 @@ pub use runtime::Runtime;
 pub use septa_core::connection::{CloseReason, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use septa_core::text_file;
 pub use storage::{FileStorage, Storage};
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -8,7 +8,14 @@ use opentelemetry_sdk::{
     error::OTelSdkResult,
     trace::{SdkTracerProvider, Span, SpanData, SpanProcessor},
 };
-use septa_driver::prelude::*;
+use septa_core::{Identity, Multiaddr, trace::Propagator};
+use septa_driver::{
+    Node,
+    cluster::{self, CacheOptions, Cluster, ClusterOptions},
+    content::{Content, ContentId},
+    dht::{self, Dht},
+    requests::RequestOptions,
+};
 use septa_sim::Simulation;
 use tracing::{Instrument, info_span};
 use tracing_subscriber::layer::SubscriberExt;

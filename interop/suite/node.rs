@@ -5,8 +5,8 @@ mod redis;
 use std::{env, error::Error, future::pending, net::IpAddr, process::ExitCode, time::Instant};
 
 use redis::Redis;
-use septa_core::multiaddr::Transport;
-use septa_tokio::{DialSecurity, Multiaddr, Node};
+use septa_core::{Multiaddr, connection::DialSecurity, multiaddr::Transport};
+use septa_driver::Node;
 
 type Failure = Box<dyn Error>;
 
@@ -21,7 +21,7 @@ async fn run() -> Result<(), Failure> {
     let is_dialer = choice("IS_DIALER", &[("true", true), ("false", false)])?;
     let transports = [("tcp", Transport::Tcp), ("ws", Transport::WebSocket), ("quic-v1", Transport::Quic)];
     let transport = choice("TRANSPORT", &transports)?;
-    let mut builder = Node::builder(septa_tokio::new_identity()?);
+    let mut builder = Node::builder(septa_driver::adapter::new_identity()?);
     if transport != Transport::Quic {
         choice("MUXER", &[("yamux", ())])?;
         let security = choice("SECURE_CHANNEL", &[("noise", DialSecurity::Noise), ("tls", DialSecurity::Tls)])?;

@@ -181,7 +181,7 @@ async fn a_server_without_tls_is_named() {
 }
 
 /// Other systems verify certificates themselves, and have other texts.
-#[cfg(all(feature = "wss", target_os = "linux"))]
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_server_with_the_certificate_of_an_authority_is_named() {
     use septa_core::{Instant, websocket::Tls};

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use septa_tokio::{
-    Identity, Node, Storage,
+use septa_core::{Identity, node::Snapshot};
+use septa_driver::{
+    Node, Storage,
     metrics::Value,
-    septa_core::node::Snapshot,
     storage::{Loaded, StorageError},
 };
 
@@ -30,7 +30,7 @@ impl Storage for BadDisk {
 async fn a_damaged_hanging_and_failing_storage_shows_in_the_metrics() {
     let (release, held) = mpsc::channel();
     let identity = |number| Identity::from_ed25519_seed([number; 32]);
-    let limits = septa_tokio::NodeLimits { store_interval: Duration::from_millis(1), ..Default::default() };
+    let limits = septa_driver::node::NodeLimits { store_interval: Duration::from_millis(1), ..Default::default() };
     let builder = || Node::builder(identity(1)).limits(limits);
     let is_set = |node: &Node, name| {
         ![Value::Count(0), Value::Time(Duration::ZERO)].contains(&node.metrics().get(name, &[]).unwrap())

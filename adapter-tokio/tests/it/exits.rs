@@ -2,7 +2,8 @@
 
 use std::{env, process::Command, time::Duration};
 
-use septa_tokio::{Node, ProtocolId, Received};
+use septa_core::ProtocolId;
+use septa_driver::{Node, channel::Received};
 
 const LARGE: usize = 30 << 20;
 
@@ -79,7 +80,7 @@ async fn soon<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), future).await.unwrap()
 }
 
-async fn take(reports: &septa_tokio::Channel, wanted: &str) {
+async fn take(reports: &septa_driver::Channel, wanted: &str) {
     while !matches!(reports.recv().await.unwrap(), Received::Message { body, .. } if body == wanted) {}
 }
 

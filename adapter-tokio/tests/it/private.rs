@@ -1,7 +1,10 @@
 //! The settings of a network that turn QUIC off, on real sockets.
 
-use septa_core::{Identity, Multiaddr, ProtocolId, SwarmKey, host::Event, multiaddr::Transport, node};
-use septa_tokio::{DialSecurity, Node, NodeBuilder, start_node};
+use septa_core::{
+    Identity, Multiaddr, ProtocolId, SwarmKey, connection::DialSecurity, host::Event, multiaddr::Transport, node,
+};
+use septa_driver::{Node, NodeBuilder};
+use septa_tokio::start_node;
 
 const QUIC: &str = "/ip4/127.0.0.1/udp/9/quic-v1";
 

@@ -5,7 +5,12 @@ use std::{
     time::Duration,
 };
 
-use septa_tokio::{Mesh, Node, TopicOptions, Verdict, build_node, new_identity};
+use septa_driver::{
+    Node,
+    adapter::new_identity,
+    mesh::{Mesh, TopicOptions, Verdict},
+};
+use septa_tokio::build_node;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 

@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use septa_driver::cluster::Cache;
 use septa_race_scenarios::{Failure, percentile};
-use septa_tokio::cluster::Cache;
 use tokio::task::JoinSet;
 
 use crate::{

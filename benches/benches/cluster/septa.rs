@@ -3,12 +3,12 @@
 use std::{env, io, process::Command, time::Duration};
 
 use septa_core::{Identity, Multiaddr};
-use septa_driver::{Node, Runtime as _};
-use septa_race_scenarios::Failure;
-use septa_tokio::{
-    CacheOptions, Cluster, ClusterOptions, TokioRuntime,
-    cluster::{self, Cache, Status},
+use septa_driver::{
+    Node, Runtime as _,
+    cluster::{self, Cache, CacheOptions, Cluster, ClusterOptions, Status},
 };
+use septa_race_scenarios::Failure;
+use septa_tokio::TokioRuntime;
 
 use crate::{
     process::Process,

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use futures_util::{AsyncReadExt as _, future::try_join_all};
-use septa_core::{Identity, Multiaddr, ProtocolId};
+use septa_core::{Identity, Multiaddr, ProtocolId, connection::DialSecurity};
 use septa_driver::{Connection, Node, NodeBuilder, Runtime as _, Stream, nat::RelayConfig};
 use septa_race_scenarios::{Failure, READ_LEN, cpu_time, median, ratios, summary};
-use septa_tokio::{DialSecurity, TokioRuntime};
+use septa_tokio::TokioRuntime;
 use tokio::runtime::{Builder, Runtime};
 
 const SINK: ProtocolId = ProtocolId::from_static("/sink/1");

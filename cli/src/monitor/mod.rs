@@ -11,7 +11,7 @@ use hyper::{
     body::Incoming,
     header::{ACCEPT, HOST, HeaderValue, VARY},
 };
-use septa_tokio::{Cluster, Node};
+use septa_driver::{Node, cluster::Cluster};
 use serde_json::json;
 
 use crate::{

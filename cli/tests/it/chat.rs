@@ -2,7 +2,7 @@
 
 use std::io::{Read, pipe};
 
-use septa_tokio::{Mesh, Node};
+use septa_driver::{Node, mesh::Mesh};
 
 use crate::support::{
     ClosedPort, DEADLINE, Folder, Reader, Running,
@@ -63,7 +63,7 @@ fn taking_a_nick_is_announced_and_keeps_the_tag() {
 #[tokio::test(flavor = "multi_thread")]
 async fn any_subscriber_takes_part_and_its_bytes_stay_text() {
     let chat = Chat::start(&["--topic", "t"]);
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let mesh = Mesh::builder(&node).bootstrap([chat.address().parse().unwrap()]).build().unwrap();
     let topic = mesh.subscribe("t").unwrap();
     chat.write("Grüße\n");
@@ -104,7 +104,7 @@ fn wrong_arguments_are_usage_errors() {
 async fn a_flood_is_cut_and_reported_and_a_long_pipe_keeps_to_the_rate() {
     let chat = Chat::start(&[]);
     let address = chat.address();
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let mesh = Mesh::builder(&node).exchange(false).bootstrap([address.parse().unwrap()]).build().unwrap();
     let topic = mesh.subscribe("septa-chat").unwrap();
     topic.wait_for_peers(1).await.unwrap();

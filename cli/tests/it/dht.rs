@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use septa_tokio::dht::Key;
+use septa_driver::dht::Key;
 use serde_json::json;
 
 use crate::support::{Reader, Running, command, json_lines, septa, stderr, stdout};
@@ -78,7 +78,7 @@ async fn a_full_store_is_logged_once_with_its_setting() {
     let mut server = Node::start(&folder, "a", &["--dht", "test", "--dht-records", "2"]);
     let node = septa_tokio::build_node(septa_driver::Node::builder(septa_core::testing::identity(1))).unwrap();
     node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
-    let dht = septa_tokio::Dht::join(&node, "test").unwrap();
+    let dht = septa_driver::dht::Dht::join(&node, "test").unwrap();
     node.connect_to(&server.address.parse().unwrap()).await.unwrap();
     dht.wait_for_peers(1).await.unwrap();
     for number in 0..5 {

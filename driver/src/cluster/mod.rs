@@ -8,7 +8,7 @@
 //! member as lost once no member has heard it for the [loss timeout](Config::loss_timeout).
 //!
 //! ```
-//! # use septa_driver::prelude::*;
+//! # use septa_driver::{Node, cluster::{self, CacheOptions, Cluster, ClusterOptions}};
 //! # const HOUR: std::time::Duration = std::time::Duration::from_secs(3600);
 //! # async fn fetch_price(_: &str) -> std::io::Result<u64> { Ok(1) }
 //! # async fn shop(node: Node, key: cluster::Key, price: u64) -> Result<(), Box<dyn std::error::Error>> {

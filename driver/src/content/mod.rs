@@ -1,7 +1,8 @@
 //! Files and folders by their hash, fetched from every peer that has a piece.
 //!
 //! ```
-//! # use septa_driver::{content::ContentError, prelude::*};
+//! # use septa_core::PeerId;
+//! # use septa_driver::{Node, content::{Content, ContentError, ContentId}};
 //! # async fn example(node: Node, peer: PeerId, wanted: ContentId) -> Result<(), ContentError> {
 //! let files = Content::open(&node, "store").await?;
 //! println!("{}", files.add("build.tar").await?);

@@ -4,7 +4,8 @@
 //! connects to.
 //!
 //! ```
-//! # use septa_driver::prelude::*;
+//! # use septa_core::Multiaddr;
+//! # use septa_driver::{Node, dht::{self, Dht}};
 //! # async fn printers(node: Node, address: Multiaddr) -> Result<(), Box<dyn std::error::Error>> {
 //! let dht = Dht::join(&node, "office")?;
 //! node.connect_to(&address).await?;

@@ -7,7 +7,8 @@
 //! `discovery` adds the ways to find peers, of which peer exchange is on by default.
 //!
 //! ```
-//! # use septa_driver::prelude::*;
+//! # use septa_core::Multiaddr;
+//! # use septa_driver::{Node, mesh::Mesh};
 //! # async fn news(node: Node, addresses: Vec<Multiaddr>) -> Result<(), Box<dyn std::error::Error>> {
 //! let mesh = Mesh::builder(&node).mdns(true).bootstrap(addresses).build()?;
 //! let topic = mesh.subscribe("news")?;

@@ -1,7 +1,8 @@
 //! Reaches peers behind NATs: first through a relay, a moment later directly.
 //!
 //! ```
-//! # use septa_driver::prelude::*;
+//! # use septa_core::{Identity, Multiaddr};
+//! # use septa_driver::{Node, Runtime};
 //! # async fn run(identity: Identity, relay: Multiaddr, runtime: std::sync::Arc<dyn Runtime>) -> Result<(), Box<dyn std::error::Error>> {
 //! let node = Node::builder(identity).relays([relay]).build(runtime)?;
 //! for addr in node.relay_addrs().await? {

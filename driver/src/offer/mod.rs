@@ -1,7 +1,7 @@
 //! Hands files and folders to the holder of a short code, as `septa send` and `septa recv` do.
 //!
 //! ```
-//! # use septa_driver::{offer::{Code, Config, OfferError, Receiving, Sending}, prelude::*};
+//! # use septa_driver::{Node, offer::{Code, Config, OfferError, Receiving, Sending}};
 //! # async fn send(node: Node) -> Result<(), OfferError> {
 //! let code = Code::generate(node.runtime().seed());
 //! let sending = Sending::open(&node, &code, "holiday").await?.with_mdns();

@@ -6,7 +6,8 @@
 //! A new registry is private. Its owner hands out the text of [`Registry::access`] as the read key.
 //!
 //! ```
-//! # use septa_driver::prelude::*;
+//! # use septa_core::PeerId;
+//! # use septa_driver::{Node, content::Content, registry::Registry};
 //! # async fn team(node: Node, owner: PeerId, read_key: &str) -> Result<(), Box<dyn std::error::Error>> {
 //! let files = Content::open(&node, "store").await?;
 //! let team = Registry::builder(&node, &files, owner).access(read_key.parse()?).follow().await?;

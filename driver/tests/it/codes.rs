@@ -3,10 +3,18 @@
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use septa_core::{
+    ProtocolId,
     connection::{CloseReason, RefuseReason, codes::stream::RESOURCE_LIMIT},
     hints::without_hint,
 };
-use septa_driver::{OpenStreamError, content::ContentError, prelude::*};
+use septa_driver::{
+    OpenStreamError,
+    cluster::{self, CacheOptions, Cluster, ClusterOptions},
+    content::{self, Content, ContentError},
+    dht::Dht,
+    mesh::Mesh,
+    registry::Registry,
+};
 
 use crate::{
     node::Nodes,

@@ -14,6 +14,7 @@ use std::{
 use futures_util::FutureExt;
 use septa_contract::{Embedded, world::ECHO};
 use septa_core::{
+    Multiaddr,
     host::{self, Running},
     multiaddr::Transport::{self, Quic, Tcp},
     testing::{
@@ -22,10 +23,10 @@ use septa_core::{
     },
 };
 use septa_driver::{
-    Stream,
+    Node, Runtime, Stream,
     channel::Received,
+    mesh::{Mesh, Topic},
     node::{Component, Event, EventFilter, EventKind, Intent, Subscription},
-    prelude::*,
 };
 use septa_mesh::topics;
 use septa_sim::{FastCrypto, LinkOptions, Simulation};

@@ -6,10 +6,10 @@ use futures_util::{FutureExt, future};
 use septa_contract::registry::Workplace;
 use septa_core::testing::identity;
 use septa_driver::{
+    Runtime,
     dht::{self, Dht},
-    mesh::{Group, Key},
-    prelude::*,
-    registry::{Access, MAX_REGISTRIES, Notice, RegistryError},
+    mesh::{self, Group, Key, Mesh},
+    registry::{self, Access, MAX_REGISTRIES, Notice, Registry, RegistryError},
 };
 use septa_mesh::kad::Censor;
 use septa_sim::Simulation;

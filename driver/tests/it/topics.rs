@@ -3,10 +3,13 @@
 use std::{future::pending, time::Duration};
 
 use futures_util::FutureExt;
-use septa_core::testing::identity;
+use septa_core::{Multiaddr, testing::identity};
 use septa_driver::{
-    mesh::{Group, Key, Notice, PeerChange, Problem, RecvError, Refusal, SubscribeError, gossip},
-    prelude::*,
+    Node,
+    mesh::{
+        Group, Key, Mesh, MeshBuilder, Notice, PeerChange, Problem, RecvError, Refusal, Scoring, SubscribeError, Topic,
+        TopicOptions, TopicScoring, Verdict, gossip,
+    },
 };
 use septa_sim::{Simulation, plan::Plan};
 

@@ -6,9 +6,10 @@ use std::error::Error;
 use futures::StreamExt as _;
 use libp2p::{SwarmBuilder, mdns, noise, swarm::SwarmEvent, tcp, yamux};
 use septa_core::node::Component;
-use septa_tokio::{
-    Event, Node,
+use septa_driver::{
+    Node,
     mesh::{Mesh, mdns::Service},
+    node::Event,
 };
 
 #[tokio::main(flavor = "current_thread")]
@@ -38,7 +39,7 @@ async fn rust(listen: &str) -> Result<(), Box<dyn Error>> {
 }
 
 async fn septa(listen: &str, service: Service) -> Result<(), Box<dyn Error>> {
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity()?))?;
     let mut events = node.events();
     println!("ready {}", node.listen(&listen.parse()?).await?);
     let _mesh = Mesh::builder(&node).mdns(true).mdns_service(service).exchange(false).build()?;

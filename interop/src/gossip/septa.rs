@@ -3,13 +3,13 @@
 use std::{collections::HashMap, time::Duration};
 
 use septa_core::Multiaddr;
-use septa_driver::Node;
-use septa_tokio::{
-    Intent, Mesh, MeshBuilder, Scoring, Topic, TopicScoring,
+use septa_driver::{
+    Node,
     mesh::{
-        TopicOptions, bootstrap,
+        Mesh, MeshBuilder, Scoring, Topic, TopicOptions, TopicScoring, bootstrap,
         gossip::{Config, FLOODSUB, IdFunction, MESHSUB_1_1, MESHSUB_1_2, Signing},
     },
+    node::Intent,
 };
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 

@@ -18,7 +18,7 @@ const PIECE: usize = 256 * CHUNK;
 const PAGE: usize = 4096 * PIECE;
 
 async fn assert_same_ids(paths: &[PathBuf]) {
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let store = TempDir::new().unwrap();
     let files = Content::open(&node, store.path()).await.unwrap();
     let sums = String::from_utf8(output(Command::new("b3sum").arg("--no-names").args(paths)).await.unwrap()).unwrap();

@@ -23,7 +23,7 @@ use crate::{
 const ROUNDS: usize = 6;
 
 fn builder() -> NodeBuilder {
-    Node::builder(septa_tokio::new_identity().unwrap())
+    Node::builder(septa_driver::adapter::new_identity().unwrap())
 }
 
 async fn listen(node: &Node) -> Multiaddr {
@@ -76,7 +76,7 @@ async fn provide_needs_an_address(program: Program) {
 }
 
 async fn a_provider_is_reached_through_its_relay(program: Program) {
-    let (go, identity) = (server(program).await, septa_tokio::new_identity().unwrap());
+    let (go, identity) = (server(program).await, septa_driver::adapter::new_identity().unwrap());
     let relay = septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
     let (provider, dht) = join(Node::builder(identity).relays([listen(&relay).await]), &go.addr).await;
     provider.relay_addrs().await.unwrap();
@@ -88,7 +88,7 @@ async fn a_provider_is_reached_through_its_relay(program: Program) {
 }
 
 async fn a_provider_is_reached_through_the_name_of_its_relay(program: Program) {
-    let (mut go, identity) = (server(program).await, septa_tokio::new_identity().unwrap());
+    let (mut go, identity) = (server(program).await, septa_driver::adapter::new_identity().unwrap());
     let relay = septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
     let provider = septa_tokio::build_node(Node::builder(identity).relays([listen(&relay).await])).unwrap();
     let circuit = provider.relay_addrs().await.unwrap()[0].without_peer().unwrap().to_string();

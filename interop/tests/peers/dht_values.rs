@@ -37,7 +37,7 @@ fn septa(mode: Mode) -> (Node, Dht) {
 }
 
 fn start(mode: Mode, values: Values) -> (Node, Dht) {
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let dht = Dht::with_values(&node, Config { mode, ..Config::new("septa-interop").unwrap() }, values).unwrap();
     (node, dht)
 }

@@ -71,7 +71,7 @@ mod kubo {
     async fn a_name_outlasts_its_publisher_and_cannot_be_rolled_back_or_forged() {
         isolated_with(&[(VARIABLE, &example().await)], async {
             let (_server, address) = start_server().await;
-            let builder = Node::builder(septa_tokio::new_identity().unwrap()).swarm_key(swarm_key());
+            let builder = Node::builder(septa_driver::adapter::new_identity().unwrap()).swarm_key(swarm_key());
             let member = septa_tokio::start_node(builder).await.unwrap();
             let config = Config { mode: Mode::Client, ..Config::new("ipfs/lan").unwrap() };
             let dht = Dht::with_config(&member, config).unwrap();

@@ -83,7 +83,7 @@ struct Upload {
 impl Upload {
     async fn begin(program: Program, length: usize) -> Self {
         let stock = Peer::start(program, 2).await;
-        let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+        let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
         let connection = node.connect_to(&stock.addr.parse().unwrap()).await.unwrap();
         let mut stream = connection.open_stream(&[LATE.as_ref().parse().unwrap()]).await.unwrap();
         stream.negotiated().await.unwrap();

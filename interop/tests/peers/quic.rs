@@ -61,7 +61,7 @@ async fn an_idle_connection_stays(program: Program) {
 
 async fn a_wrong_peer_is_named(program: Program) {
     let (mut septa, mut stock) = (Peer::start(Program::Septa, 1).await, Peer::start(program, 2).await);
-    let stranger = septa_tokio::new_identity().unwrap().peer_id().to_string();
+    let stranger = septa_driver::adapter::new_identity().unwrap().peer_id().to_string();
     let error = septa.try_ask(&format!("dial {}", stock.addr.replace(stock.id(), &stranger))).await.unwrap_err();
     assert!(error.contains(&format!("expected peer {stranger}, found {}", stock.id())), "{error}");
     let error = stock.try_ask(&format!("dial {}", septa.addr.replace(septa.id(), &stranger))).await.unwrap_err();
@@ -81,7 +81,7 @@ mod kubo {
     use crate::{cases::idle_time, kubo::Kubo, netns::isolated};
 
     async fn septa() -> (Node, String) {
-        let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+        let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
         let addr = node.listen(&"/ip4/127.0.0.1/udp/0/quic-v1".parse().unwrap()).await.unwrap();
         (node, addr.to_string())
     }

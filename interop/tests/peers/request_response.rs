@@ -73,7 +73,7 @@ async fn rust_peer(node: &Node) -> (PeerId, oneshot::Receiver<usize>) {
 }
 
 fn node() -> Node {
-    septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap()
+    septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap()
 }
 
 #[tokio::test]

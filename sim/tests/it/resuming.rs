@@ -2,8 +2,17 @@
 
 use std::time::Duration;
 
-use septa_core::multiaddr::Transport::{self, Quic, Tcp};
-use septa_driver::prelude::*;
+use septa_core::{
+    Identity, Multiaddr, ProtocolId,
+    multiaddr::Transport::{self, Quic, Tcp},
+};
+use septa_driver::{
+    Node,
+    cluster::{self, Cluster, ClusterOptions},
+    dht::{self, Dht},
+    mesh::Mesh,
+    requests::RequestOptions,
+};
 use septa_sim::{LinkOptions, Simulation, plan::Plan};
 
 const SECOND: Duration = Duration::from_secs(1);

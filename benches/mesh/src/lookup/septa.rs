@@ -7,7 +7,7 @@ use septa_race_scenarios::Failure;
 use super::node::{LOOPBACK, Node, PROTOCOL};
 
 pub(super) struct Septa {
-    node: septa_tokio::Node,
+    node: septa_driver::Node,
     dht: Dht,
 }
 
@@ -18,7 +18,8 @@ pub(super) async fn start() -> Result<(Septa, String), Failure> {
     for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
         rates.prefix = rates.overall;
     }
-    let node = septa_tokio::build_node(septa_tokio::Node::builder(septa_tokio::new_identity()?).config(config))?;
+    let node =
+        septa_tokio::build_node(septa_driver::Node::builder(septa_driver::adapter::new_identity()?).config(config))?;
     let address = node.listen(&LOOPBACK.parse()?).await?.to_string();
     Ok((Septa { dht: Dht::with_values(&node, dht::Config::new(PROTOCOL)?, Values::any())?, node }, address))
 }

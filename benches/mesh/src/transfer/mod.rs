@@ -13,8 +13,8 @@ use std::{
     path::Path,
 };
 
+use septa_driver::Node;
 use septa_race_scenarios::{Failure, ratios, summary};
-use septa_tokio::Node;
 use tokio::process::Command;
 
 use crate::{
@@ -32,7 +32,7 @@ const IROH_RACE: &str = "IROH_RACE";
 
 /// Runs one end of a variant of Septa.
 pub(crate) async fn end(variant: &str, store: &str, file: &str, ticket: Option<&str>) -> Result<(), Failure> {
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity()?))?;
     let Some(ticket) = ticket else {
         let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
         return match variant {

@@ -5,9 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use septa_driver::content::Content;
+use septa_core::{Multiaddr, PeerId};
+use septa_driver::{Node, content::Content};
 use septa_race_scenarios::Failure;
-use septa_tokio::{Multiaddr, Node, PeerId};
 
 pub(super) async fn serve(node: &Node, address: &Multiaddr, store: &str, file: &str) -> Result<(), Failure> {
     let files = Content::open(node, store).await?;

@@ -7,8 +7,9 @@ use std::{
 };
 
 use futures::{AsyncReadExt, AsyncWriteExt};
+use septa_core::{Multiaddr, PeerId, ProtocolId};
+use septa_driver::{Node, Stream};
 use septa_race_scenarios::{Failure, READ_LEN};
-use septa_tokio::{Multiaddr, Node, PeerId, ProtocolId, Stream};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 

@@ -2,13 +2,17 @@
 
 use std::{io, marker::PhantomData, sync::Arc};
 
-use septa_core::{Identity, ProtocolId, connection, yamux};
+use septa_core::{
+    Identity, ProtocolId,
+    connection::{self, Congestion, DialSecurity},
+    yamux,
+};
 use septa_driver::{
     AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Limits, Listener, NodeBuilder, Runtime as _,
     Stream, expected_peer,
 };
 use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages, local_ip};
-use septa_tokio::{Congestion, DialSecurity, TokioRuntime};
+use septa_tokio::TokioRuntime;
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 

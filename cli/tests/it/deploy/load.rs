@@ -8,11 +8,14 @@ use std::{
     time::Duration,
 };
 
-use septa_tokio::{
-    Channel, CircuitBreaker, ConnectionConfig, Content, Dht, InboundLimits, Mesh, Multiaddr, Node, NodeBuilder, Rate,
-    RequestOptions, Requests, Topic,
-    dht::Key,
-    node::{Config, Provenance},
+use septa_core::{Multiaddr, connection::Config as ConnectionConfig};
+use septa_driver::{
+    Channel, Node, NodeBuilder, Requests,
+    content::Content,
+    dht::{Dht, Key},
+    mesh::{Mesh, Topic},
+    node::{Config, Provenance, Rate},
+    requests::{CircuitBreaker, InboundLimits, RequestOptions},
 };
 use tokio::runtime::Runtime;
 
@@ -47,7 +50,7 @@ struct Application {
 }
 
 fn builder() -> NodeBuilder {
-    Node::builder(septa_tokio::new_identity().unwrap()).hole_punching(false).allow_limited_relays(true)
+    Node::builder(septa_driver::adapter::new_identity().unwrap()).hole_punching(false).allow_limited_relays(true)
 }
 
 impl Application {
@@ -194,7 +197,8 @@ impl Load {
         let Application { node, address, .. } = &self.applications[2];
         let address = address.without_peer().unwrap();
         while node.stats().known_peers < BOOK {
-            node.add_addr(septa_tokio::new_identity().unwrap().peer_id(), &address, Provenance::Manual).unwrap();
+            node.add_addr(septa_driver::adapter::new_identity().unwrap().peer_id(), &address, Provenance::Manual)
+                .unwrap();
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use septa_tokio::{Mesh, Node};
+use septa_driver::{Node, mesh::Mesh};
 
 use super::Hub;
 use crate::support::DEADLINE;
@@ -80,7 +80,7 @@ async fn a_stopped_client_holds_up_no_one_and_no_memory() {
     let mut memory = Vec::new();
     // One author would exceed the topic's rate.
     for author in 0..10 {
-        let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+        let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
         let mesh = Mesh::builder(&node).exchange(false).bootstrap([hub.address.parse().unwrap()]).build().unwrap();
         let topic = mesh.subscribe("septa-chat").unwrap();
         topic.wait_for_peers(1).await.unwrap();

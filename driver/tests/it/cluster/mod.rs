@@ -10,8 +10,11 @@ mod values;
 use std::time::Duration;
 
 use futures_util::{FutureExt, future::select};
-use septa_core::testing::identity;
-use septa_driver::{cluster::Key, prelude::*};
+use septa_core::{Multiaddr, testing::identity};
+use septa_driver::{
+    Node,
+    cluster::{self, Cache, CacheOptions, Cluster, ClusterOptions, Key},
+};
 use septa_sim::Simulation;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -1,10 +1,8 @@
 //! Many keys, many messages and many members.
 
 use futures_util::future::{join, join_all};
-use septa_driver::{
-    cluster::{Error, TopicError, TopicEvent},
-    prelude::*,
-};
+use septa_core::ProtocolId;
+use septa_driver::cluster::{CacheOptions, Cluster, Error, TopicError, TopicEvent};
 
 use super::{Site, options};
 

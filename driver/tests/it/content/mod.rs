@@ -18,13 +18,12 @@ use std::{
     time::Duration,
 };
 
-use assert_fails;
 use futures_util::{FutureExt, future::select};
 use septa_contract::world::pattern;
-use septa_core::testing::identity;
+use septa_core::{Multiaddr, PeerId, testing::identity};
 use septa_driver::{
-    content::{ContentError, FetchError, PIECE_SIZE},
-    prelude::*,
+    Node,
+    content::{Content, ContentBuilder, ContentError, ContentId, FetchError, PIECE_SIZE},
 };
 use septa_sim::{FastCrypto, LinkOptions, Simulation};
 use tempfile::TempDir;
@@ -38,6 +37,7 @@ macro_rules! assert_fails {
         std::assert_matches!(result, Err($error));
     }};
 }
+use assert_fails;
 
 /// Nodes in a row, each connected to the one before it.
 struct Row {

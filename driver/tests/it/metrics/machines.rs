@@ -3,7 +3,19 @@
 use std::assert_matches;
 
 use futures_util::future::join;
-use septa_driver::{channel::WhenFull, mesh::gossip, nat::RelayConfig, prelude::*};
+use septa_core::{Identity, Multiaddr};
+use septa_driver::{
+    Node,
+    channel::{ChannelOptions, WhenFull},
+    content::Content,
+    dht::{self, Dht},
+    mesh::{Mesh, TopicOptions, Verdict, gossip},
+    metrics,
+    nat::RelayConfig,
+    node::{Misbehaviour, Rate},
+    registry::{self, Registry},
+    requests::{CircuitBreaker, InboundLimits, RequestOptions},
+};
 
 use super::{
     Snapshot,

@@ -8,9 +8,10 @@ mod stage;
 use std::collections::{BTreeMap, BTreeSet};
 
 use septa_driver::{
-    metrics::Value,
+    Node,
+    cluster::{self, Cluster},
+    metrics::{Metrics, Value},
     node::{Health, NodeStats},
-    prelude::{Cluster, Metrics, Node, cluster},
 };
 
 use self::{machines::*, scenes::*, stage::Stage};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prometheus_client::{encoding::text, registry::Registry};
-use septa_driver::prelude::*;
+use septa_driver::{content::Content, dht::Dht, mesh::Mesh};
 
 use super::{scenes::member, stage::Stage};
 

@@ -3,15 +3,17 @@
 use std::{io::ErrorKind, num::NonZeroU32, sync::Arc, time::Duration};
 
 use septa_core::{
-    Instant,
-    connection::HandshakeMode,
+    Identity, Instant, Multiaddr, PeerId, ProtocolId,
+    connection::{Config as ConnectionConfig, HandshakeMode},
     group::Key,
     node::{self, Config, Endpoints, MAX_EVENTS, Prefix},
     noise::{KeyLog, TransportKeys},
 };
-use septa_driver::prelude::{
-    CacheOptions, Cluster, ClusterOptions, ConnectionConfig, Identity, Intent, Multiaddr, Node, NodeBuilder, PeerId,
-    ProtocolId, nat::RelayConfig,
+use septa_driver::{
+    Node, NodeBuilder,
+    cluster::{CacheOptions, Cluster, ClusterOptions},
+    nat::RelayConfig,
+    node::Intent,
 };
 use septa_sim::{
     Mapping, NatOptions,

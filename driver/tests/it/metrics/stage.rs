@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use septa_driver::prelude::{Cluster, Identity, Multiaddr, Node, NodeBuilder};
+use septa_core::{Identity, Multiaddr};
+use septa_driver::{Node, NodeBuilder, cluster::Cluster};
 use septa_sim::{LinkOptions, Simulation};
 
 use super::Snapshot;

@@ -1,10 +1,10 @@
 //! The channels and requests of the Python package against those of an async node.
 
 use septa_driver::{
+    Node,
     channel::{Channel, Received},
     requests::{Refusal, RequestError, RequestOptions},
 };
-use septa_tokio::Node;
 
 use super::{ANSWER, python, run};
 
@@ -15,7 +15,7 @@ async fn next(channel: &Channel) -> Vec<u8> {
 
 #[tokio::test]
 async fn python_and_rust_send_and_answer_each_other() {
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
     let (channel, requests) =
         (node.channel("chat").unwrap(), node.requests("words", RequestOptions::default()).unwrap());

@@ -2,8 +2,7 @@
 
 use std::{pin::pin, process::Stdio, time::Duration};
 
-use septa_driver::requests::RequestOptions;
-use septa_tokio::Node;
+use septa_driver::{Node, requests::RequestOptions};
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
@@ -98,7 +97,7 @@ async fn python_calls_a_rust_server() {
 async fn rust_calls_a_python_server() {
     for listen in LISTEN {
         let server = Server::start(&python_jobs, listen, TempDir::new().unwrap()).await;
-        let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+        let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
         let jobs = node.requests("jobs", RequestOptions::default()).unwrap();
         let peer = node.keep(&server.address).unwrap();
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use septa_core::{Identity, Multiaddr};
-use septa_driver::Node;
-use septa_tokio::{Mesh, Topic, mesh::gossip::Config};
+use septa_driver::{
+    Node,
+    mesh::{Mesh, Topic, gossip::Config},
+};
 use tokio::time::{sleep, timeout};
 
 use super::steps::{TOPIC, connect, receive, subscriber};

@@ -7,7 +7,7 @@ use septa_core::{
     Instant, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
 };
-use septa_tokio::{Node, mesh::gossip::MESHSUB_1_2};
+use septa_driver::{Node, mesh::gossip::MESHSUB_1_2};
 use tokio::time::timeout;
 
 use super::steps::subscriber;
@@ -55,7 +55,7 @@ impl Machine for Patient {
 #[tokio::test]
 async fn rust_arrives_as_soon_as_it_has_refused_identify() {
     let rust = subscriber(Program::Rust, 1, "no-identify").await;
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
     let machine = node.run(Patient(None)).unwrap();
     node.connect_to(&rust.addr.parse().unwrap()).await.unwrap();
     assert_eq!(timeout(ANSWER, machine.next()).await.unwrap().unwrap().info, None);

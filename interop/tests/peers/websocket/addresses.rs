@@ -9,7 +9,7 @@ use crate::{
 };
 
 fn septa() -> Node {
-    let builder = Node::builder(septa_tokio::new_identity().unwrap());
+    let builder = Node::builder(septa_driver::adapter::new_identity().unwrap());
     septa_tokio::build_node(builder.websocket_certificate(certificate(), certificate())).unwrap()
 }
 

@@ -11,8 +11,11 @@ use septa_core::{
     node::{Config, Prefix},
     websocket,
 };
+use septa_driver::{
+    Connection, Node,
+    node::{Event, EventFilter, EventKind, Subscription},
+};
 use septa_interop::{ECHO, exchange};
-use septa_tokio::{Connection, Event, EventFilter, EventKind, Node, Subscription};
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -40,7 +43,7 @@ struct Site {
 
 impl Site {
     async fn start() -> Self {
-        let builder = Node::builder(septa_tokio::new_identity().unwrap())
+        let builder = Node::builder(septa_driver::adapter::new_identity().unwrap())
             .config(Config { max_per_prefix: 1, ..Config::default() })
             .websocket(websocket::Config::default().trusted_proxies([Prefix::host(PROXY)]));
         let (node, folder) = (septa_tokio::build_node(builder).unwrap(), TempDir::new().unwrap());

@@ -75,7 +75,7 @@ fn destructors_do_not_fail_a_host_that_is_killed() {
 #[test]
 fn the_files_of_a_node_are_simulated_and_survive_a_crash() {
     let test = hosting(|cx| async move {
-        let identity = septa_tokio::load_or_create_identity("/no/such/node.key")?;
+        let identity = septa_driver::adapter::load_or_create_identity("/no/such/node.key")?;
         let storage = Arc::new(FileStorage::open("/no/such/peers.json")?);
         let has_peers = matches!(storage.load()?, Loaded::Snapshot(_));
         let node = septa_tokio::start_node(Node::builder(identity).storage(storage)).await?;

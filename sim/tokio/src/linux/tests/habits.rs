@@ -73,7 +73,7 @@ fn start_on_any_port_and_tokio_in_a_handler() {
 #[test]
 fn build_node_with_a_stored_identity() {
     gives("(Host(app), [true, false, false])", |cx| async move {
-        let load = |path| septa_tokio::load_or_create_identity(path).unwrap();
+        let load = |path| septa_driver::adapter::load_or_create_identity(path).unwrap();
         let node = septa_tokio::build_node(Node::builder(load("/no/such/node.key"))).unwrap();
         let second = septa_tokio::start().await.unwrap();
         let peers = [node.peer_id(), load("/no/such/other.key").peer_id(), second.peer_id()];
@@ -184,7 +184,7 @@ fn an_old_getrandom() {
 
 #[test]
 fn a_new_identity() {
-    follows_the_seed(|_| async { septa_tokio::new_identity().unwrap().peer_id() });
+    follows_the_seed(|_| async { septa_driver::adapter::new_identity().unwrap().peer_id() });
 }
 
 #[test]

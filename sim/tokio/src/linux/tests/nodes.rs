@@ -6,8 +6,7 @@ use septa_core::{
     machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
     multiaddr::Transport,
 };
-use septa_driver::Node;
-use septa_tokio::load_or_create_identity;
+use septa_driver::{Node, adapter::load_or_create_identity};
 
 use super::*;
 

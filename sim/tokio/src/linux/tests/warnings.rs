@@ -7,8 +7,7 @@ use std::{
     thread,
 };
 
-use septa_driver::Node;
-use septa_tokio::load_or_create_identity;
+use septa_driver::{Node, adapter::load_or_create_identity};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::*;
