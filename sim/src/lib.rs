@@ -35,8 +35,6 @@ pub mod direct;
 pub mod scenarios;
 pub mod suite;
 
-#[allow(deprecated)]
-pub use septa_sim_engine::Sights;
 pub use septa_sim_engine::{
     Boot, Broken, Campaign, Coverage, Crypto, Cut, DEFAULT_MAX_STEPS, DISK_SIZE, Exported, Failed, Failure, FastCrypto,
     Filtering, Findings, Journal, LinkOptions, Mapping, Menu, NatOptions, Order, Outcome, PLAN_VARIABLE, Panicked,

@@ -52,8 +52,8 @@ pub struct Summary {
     pub took: Duration,
     /// For each kind of fault: the number of plans that contained it, and how often it had an effect.
     pub faults: BTreeMap<FaultKind, (u64, u64)>,
-    /// The counts that [`coverage`](Self::coverage) returns.
-    pub sights: BTreeMap<&'static str, u64>,
+    /// How often the runs met each [situation](Scenario::coverage).
+    pub coverage: BTreeMap<&'static str, u64>,
     /// Seeds that failed, in order.
     pub failed: BTreeSet<u64>,
 }
@@ -71,16 +71,11 @@ impl Summary {
             self.faults.entry(*kind).or_default().1 += fired;
         }
         for (situation, seen) in &outcome.seen {
-            *self.sights.entry(situation).or_default() += seen;
+            *self.coverage.entry(situation).or_default() += seen;
         }
         if outcome.result.is_err() {
             self.failed.insert(outcome.plan.seed);
         }
-    }
-
-    /// Returns how often the runs met each [situation](Scenario::coverage).
-    pub fn coverage(&self) -> &BTreeMap<&'static str, u64> {
-        &self.sights
     }
 
     /// Returns the kinds of faults that were planned but never had an effect, and so tested nothing.
@@ -103,7 +98,7 @@ impl Summary {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
         }
-        self.sights.iter().filter(|(_, seen)| **seen == 0).map(|(situation, _)| *situation).collect()
+        self.coverage.iter().filter(|(_, seen)| **seen == 0).map(|(situation, _)| *situation).collect()
     }
 }
 

@@ -11,10 +11,6 @@ use std::{
 #[derive(Clone, Default, Debug)]
 pub struct Coverage(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
-/// The former name of [`Coverage`].
-#[deprecated(note = "renamed to `Coverage`")]
-pub type Sights = Coverage;
-
 impl Coverage {
     /// Creates a count of zero for each expected situation.
     pub(crate) fn declare(&self, situations: &[&'static str]) {

@@ -86,13 +86,6 @@ pub trait Scenario: Sync {
     /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to. The name of a
     /// `sometimes!` or a `fail_point!` is a situation too.
     fn coverage(&self) -> &'static [&'static str] {
-        #[allow(deprecated)]
-        self.sights()
-    }
-
-    /// The former name of [`coverage`](Self::coverage), which calls it by default.
-    #[deprecated(note = "renamed to `coverage`")]
-    fn sights(&self) -> &'static [&'static str] {
         &[]
     }
 
@@ -138,9 +131,6 @@ pub struct Run<'p> {
     pub transport: Transport,
     /// Records the situations that the run has met.
     pub coverage: Coverage,
-    /// The former name of [`coverage`](Self::coverage), with the same counts.
-    #[deprecated(note = "renamed to `coverage`")]
-    pub sights: Coverage,
     /// How often the faults of the plan had an effect before it healed.
     pub(crate) fired: OnceLock<BTreeMap<FaultKind, u64>>,
     /// The error of [`chaos`](Self::chaos), which counts even if the scenario drops it.
@@ -271,13 +261,11 @@ impl<'p> Run<'p> {
     pub fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, expected: &[&'static str]) -> Self {
         let coverage = simulation.coverage();
         coverage.declare(expected);
-        #[allow(deprecated)]
         Self {
             simulation,
             plan,
             nodes,
             transport: Transport::Tcp,
-            sights: coverage.clone(),
             coverage,
             fired: OnceLock::new(),
             failed: OnceLock::new(),
@@ -361,12 +349,6 @@ impl<'p> Run<'p> {
             }
         })?;
         if is_met { Ok(()) } else { Err(Failed::Unmet { wish: name.to_owned(), why }) }
-    }
-
-    /// The former name of [`eventually`](Self::eventually).
-    #[deprecated(note = "renamed to `eventually`")]
-    pub fn comes(&self, name: &str, within: Duration, holds: impl FnMut() -> Result<(), String>) -> Result<(), Failed> {
-        self.eventually(name, within, holds)
     }
 }
 

@@ -62,10 +62,6 @@ impl Scenario for Channels {
         &[coverage::EPOCH, coverage::PRESSURE]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let nodes = run.nodes as usize;
         let mut options = Options::new(setup::all_pairs(run.nodes).collect());

@@ -67,10 +67,6 @@ impl Scenario for HandshakeRaces {
         &[coverage::REJECTED, coverage::BANNED]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let mut options = Options::new(setup::all_pairs(run.nodes).collect());
         options.connection.handshake = HandshakeMode::Application { timeout: HANDSHAKE };

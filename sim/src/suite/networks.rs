@@ -198,10 +198,6 @@ impl Scenario for Network {
         self.coverage
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let mut options = Options::new(self.shape.edges(run.nodes));
         (self.adapt)(&mut options, run);

@@ -173,40 +173,6 @@ fn what_is_never_met_fails_the_check_as_soon_as_that_proves_something() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn the_former_names_of_coverage_still_count() {
-    struct Former;
-
-    impl Scenario for Former {
-        fn name(&self) -> &str {
-            "former"
-        }
-
-        fn nodes(&self) -> u32 {
-            0
-        }
-
-        fn menu(&self, _: u32) -> Menu {
-            Menu::calm()
-        }
-
-        fn sights(&self) -> &'static [&'static str] {
-            &["met", "missed"]
-        }
-
-        fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-            septa_sim::Sights::note(&run.sights, "met");
-            run.comes("anything", Duration::ZERO, || Ok(()))
-        }
-    }
-
-    assert_eq!(*Campaign::new(0..2).run(&Former, |_, _| true).coverage(), [("met", 2), ("missed", 0)].into());
-    for scenario in suite::all() {
-        assert_eq!(scenario.sights(), scenario.coverage(), "{}", scenario.name());
-    }
-}
-
-#[test]
 fn what_passes_passes() {
     check(0..20, &Fragile { faults: &[FaultKind::LateTimers, FaultKind::Crash] });
 }

@@ -75,10 +75,6 @@ impl<S: Scenario> Scenario for Isolated<S> {
         self.scenario.coverage()
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn processes(&self) -> Vec<NonZeroU32> {
         self.scenario.processes()
     }

@@ -15,7 +15,7 @@ mod split;
 
 pub use dialer::{ClaimedKey, ClaimedRecord, Dialer, Received};
 pub use listener::Listener;
-pub use push::{PushDialer, PushListener, PushOutcome, PushSchedule};
+pub use push::{PushOutcome, PushSchedule};
 pub use remote::{RemoteInfo, Ticket};
 pub use split::Omitted;
 

@@ -1,21 +1,13 @@
 //! Identify push ("libp2p identify spec, identify/push"): identify with the roles of the stream swapped.
+//!
+//! A pushed message is always complete, because go-libp2p treats omitted entries as removed. In a received one, absent
+//! fields are unchanged.
 
-use super::{Dialer, Listener, MIN_PUSH_INTERVAL};
+use super::MIN_PUSH_INTERVAL;
 use crate::Instant;
 
 /// Maximum number of retries after one change. Stops a peer that fails every push from causing traffic forever.
 const MAX_RETRIES: u8 = 8;
-
-/// The end that opens a push stream and sends its current information.
-///
-/// It sends the same as an identify listener. The message is always complete, because go-libp2p treats omitted entries
-/// as removed.
-pub type PushDialer = Listener;
-
-/// The end that accepts a push stream and reads it like an identify dialer.
-///
-/// Fields absent from its result are unchanged. [`RemoteInfo::pushed`](super::RemoteInfo::pushed) applies that rule.
-pub type PushListener = Dialer;
 
 /// Decides when to push changes on one connection.
 ///

@@ -200,7 +200,7 @@ fn a_push_that_is_split_into_messages_is_joined() {
     let first = Oracle { protocols: vec!["/a".into()], ..Oracle::default() };
     let stream = [&first, &envelope].map(|message| prefixed(&prost::Message::encode_to_vec(message))).concat();
     for cut in 0..=stream.len() {
-        let mut listener = PushListener::new(key(1), Instant::EPOCH);
+        let mut listener = Dialer::new(key(1), Instant::EPOCH);
         assert_eq!(listener.handle_recv(&stream[..cut]), Ok(None));
         assert_eq!(listener.handle_recv(&stream[cut..]), Ok(None));
         let received = listener.handle_eof().unwrap().unwrap();

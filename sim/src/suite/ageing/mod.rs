@@ -67,10 +67,6 @@ impl Scenario for Ageing {
         &[coverage::NEW_KEY, coverage::VISITED, coverage::DAY_ENDED]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let simulation = &run.simulation;
         // Reads and writes of single bytes would take millions of steps.

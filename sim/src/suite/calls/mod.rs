@@ -62,10 +62,6 @@ impl Scenario for Calls {
         &[coverage::WORK_DRAINED, coverage::WORK_CUT_OFF, coverage::NOT_HANDLED]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let mut rng = run.simulation.draw_seed("calls").public_stream();
         // With such latencies, requests often cross the end of their connection.

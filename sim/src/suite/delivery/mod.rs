@@ -60,10 +60,6 @@ impl Scenario for Delivery {
         &[coverage::RESENT, coverage::IN_DOUBT, coverage::DRAINED, coverage::CUT_OFF]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let mut rng = run.simulation.draw_seed("delivery").public_stream();
         if draw(&mut rng, 4) == 0 {

@@ -58,10 +58,6 @@ impl Scenario for Gossip {
         &[coverage::FORWARDED, coverage::REPAIRED, coverage::REJOINED, coverage::SAME]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let (workload, cluster) = start(run, Config::default());
         run.chaos()?;
@@ -91,10 +87,6 @@ impl Scenario for HostileGossip {
 
     fn coverage(&self) -> &'static [&'static str] {
         &[coverage::SYBIL_FED, coverage::REGRAFTED, coverage::FORGER_PENALISED, coverage::REPAIRED]
-    }
-
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {

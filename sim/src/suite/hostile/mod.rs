@@ -78,10 +78,6 @@ impl Scenario for Hostile {
         &[coverage::CROWD]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let tally = besiege(run)?;
         match tally.attacks.values().map(|count| count.met).sum::<u64>() {

@@ -59,10 +59,6 @@ impl Scenario for Packages {
         &[coverage::CATALOGUE_RESTORED, coverage::PIECE_PASSED_ON]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let (simulation, places) = (&run.simulation, 0..run.nodes.clamp(MIN_HOSTS, MAX_HOSTS) as usize);
         let bandwidth = MIN_BANDWIDTH + draw(&mut simulation.draw_seed("link").public_stream(), MIN_BANDWIDTH);

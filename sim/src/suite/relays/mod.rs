@@ -80,10 +80,6 @@ impl Scenario for Relays {
         &[coverage::PUNCHED, coverage::STAYED_RELAYED, coverage::ROUTER_RESTARTED, coverage::RESERVED_AGAIN]
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage()
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let (simulation, hosts) = (&run.simulation, run.nodes.clamp(MIN_HOSTS, MAX_HOSTS) as usize);
         simulation.set_link(LinkOptions { latency: run.plan.link.latency.max(MIN_LATENCY), ..run.plan.link });
