@@ -91,7 +91,7 @@ impl Host {
 
     /// Starts a query with a result for each of up to `enough` providers. Spaces separate the addresses in its data.
     pub fn dht_find_providers(&mut self, now: u64, dht: u64, key: &[u8], enough: usize) -> Result<u64> {
-        let target = Target::Holders(parse_key(key)?);
+        let target = Target::Providers(parse_key(key)?);
         self.start_query(now, dht, Goal::Find, |machine, now| Ok(machine.find(now, target, enough)?))
     }
 

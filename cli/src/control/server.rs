@@ -97,7 +97,7 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
     let is_follower = matches!(request, Ok(Request::TopicFollow { .. }));
     let is_long = is_follower || matches!(request, Ok(Request::Packages { .. }));
     // A slow follower misses messages instead. Followers have their own limit.
-    let patience = if is_follower { Duration::MAX } else { CLIENT_TIMEOUT };
+    let write_timeout = if is_follower { Duration::MAX } else { CLIENT_TIMEOUT };
     let mut response = pin!(async { target.answer(request?, &events).await });
     let response = loop {
         let event = tokio::select! {
@@ -107,16 +107,16 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
             // Ctrl-C in the client cancels its call.
             _ = stream.read_u8(), if is_long => return Ok(()),
         };
-        send(&mut stream, json!(event), patience).await?;
+        send(&mut stream, json!(event), write_timeout).await?;
     };
     while let Ok(event) = news.try_recv() {
-        send(&mut stream, json!(event), patience).await?;
+        send(&mut stream, json!(event), write_timeout).await?;
     }
-    send(&mut stream, response.unwrap_or_else(|failure| failure.to_json()), patience).await
+    send(&mut stream, response.unwrap_or_else(|failure| failure.to_json()), write_timeout).await
 }
 
-async fn send(stream: &mut UnixStream, line: Value, patience: Duration) -> io::Result<()> {
-    timeout(patience, stream.write_all(format!("{line}\n").as_bytes())).await?
+async fn send(stream: &mut UnixStream, line: Value, write_timeout: Duration) -> io::Result<()> {
+    timeout(write_timeout, stream.write_all(format!("{line}\n").as_bytes())).await?
 }
 
 fn parse(line: Vec<u8>) -> Result<Request, Failure> {

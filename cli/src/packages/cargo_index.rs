@@ -209,7 +209,7 @@ impl Index {
     }
 
     async fn keep(&self, registry: &Registry, release: &Release) -> Result<(), Refusal> {
-        let kept = registry.fetch(release).patience(TIMEOUT).keep().await;
+        let kept = registry.fetch(release).idle_timeout(TIMEOUT).keep().await;
         kept.map(drop).map_err(|error| unavailable(registry, release, error))
     }
 

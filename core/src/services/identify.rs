@@ -13,13 +13,13 @@ use crate::{
 
 /// Sends this node's description, and waits for the peer to end the stream.
 #[derive(Debug, Default)]
-pub(super) struct Tell {
-    state: TellState,
+pub(super) struct InfoSender {
+    state: SendState,
     pub(super) deadline: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
-enum TellState {
+enum SendState {
     #[default]
     Undescribed,
     Undescribable,
@@ -27,27 +27,30 @@ enum TellState {
     Finished,
 }
 
-impl Tell {
+impl InfoSender {
     pub(super) fn set(&mut self, listener: Option<Listener>) {
-        let Some(mut listener) = listener else { return self.state = TellState::Undescribable };
+        let Some(mut listener) = listener else {
+            self.state = SendState::Undescribable;
+            return;
+        };
         let mut message = Vec::new();
         let mut buffer = [0; 1024];
         while listener.wants_transmit() {
             let count = listener.poll_transmit(&mut buffer);
             message.extend_from_slice(buffer.get(..count).unwrap_or_default());
         }
-        self.state = TellState::Writing(message.into());
+        self.state = SendState::Writing(message.into());
     }
 
     /// Whether some of the message was not written.
     pub(super) fn is_cut(&self) -> bool {
-        !matches!(self.state, TellState::Finished)
+        !matches!(self.state, SendState::Finished)
     }
 
     pub(super) fn advance(&mut self, stream: &mut Stream<'_>, now: Instant) -> Option<PushOutcome> {
-        while let TellState::Writing(message) = &mut self.state {
+        while let SendState::Writing(message) = &mut self.state {
             match stream.write_chunk(message) {
-                Ok(_) if message.is_empty() && stream.finish().is_ok() => self.state = TellState::Finished,
+                Ok(_) if message.is_empty() && stream.finish().is_ok() => self.state = SendState::Finished,
                 Ok(_) if !message.is_empty() => {}
                 Err(WriteError::Blocked) => return None,
                 Err(WriteError::Refused(RefuseReason::Unsupported)) => return Some(PushOutcome::Unsupported),
@@ -55,9 +58,9 @@ impl Tell {
             }
         }
         match self.state {
-            TellState::Finished => self.await_end(stream, now),
-            TellState::Undescribable => Some(PushOutcome::Failed),
-            TellState::Undescribed | TellState::Writing(_) => None,
+            SendState::Finished => self.await_end(stream, now),
+            SendState::Undescribable => Some(PushOutcome::Failed),
+            SendState::Undescribed | SendState::Writing(_) => None,
         }
     }
 
@@ -79,13 +82,13 @@ impl Tell {
 
 /// Reads the peer's description.
 #[derive(Debug)]
-pub(super) struct Hear {
+pub(super) struct InfoReceiver {
     pub(super) ticket: Ticket,
     /// `None` until the protocol is agreed, from when its time counts.
     reader: Option<Box<Dialer>>,
 }
 
-impl Hear {
+impl InfoReceiver {
     pub(super) fn new(ticket: Ticket) -> Self {
         Self { ticket, reader: None }
     }

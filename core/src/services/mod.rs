@@ -31,7 +31,7 @@ use crate::{
     room,
     time::earlier,
 };
-use identify::{Hear, Tell};
+use identify::{InfoReceiver, InfoSender};
 use perf::Serve;
 use ping::Ping;
 use task::{Done, Task};
@@ -117,9 +117,9 @@ impl Services {
                 (Task::Echo(Box::default()), protocol::ping::MAX_INBOUND_STREAMS)
             }
             Some(name) if *name == protocol::identify::PROTOCOL => {
-                (Task::Answer(Tell::default()), MAX_IDENTIFY_STREAMS)
+                (Task::Answer(InfoSender::default()), MAX_IDENTIFY_STREAMS)
             }
-            _ => (Task::HearPush(Hear::new(self.ticket())), protocol::identify::MAX_INBOUND_PUSHES),
+            _ => (Task::ReceivePush(InfoReceiver::new(self.ticket())), protocol::identify::MAX_INBOUND_PUSHES),
         };
         self.admit(connection, now, id, task, max);
     }
@@ -175,7 +175,7 @@ impl Services {
         self.cancel_retry();
         if !self.tasks().any(|task| matches!(task, Task::Ask(_))) {
             // Drawn before the query is sent, so that pushes from here on count as newer than the response.
-            let task = Task::Ask(Hear::new(self.ticket()));
+            let task = Task::Ask(InfoReceiver::new(self.ticket()));
             self.open_or_fail(connection, now, task);
         }
     }
@@ -259,7 +259,7 @@ impl Services {
             self.advance(connection, now, id);
         }
         if !self.is_answering() && self.push.start(now) {
-            self.open_or_fail(connection, now, Task::Push(Tell::default()));
+            self.open_or_fail(connection, now, Task::Push(InfoSender::default()));
         }
         if self.work.as_ref().and_then(|work| work.identify_at).is_some_and(|at| at <= now) {
             self.identify(connection, now);
@@ -328,7 +328,7 @@ impl Services {
             Task::Answer(_) | Task::Push(_) => self.report(Event::Describe(id)),
             // Nothing is sent. If the stream cannot be finished, reading it returns the error.
             Task::Ask(_) => _ = connection.stream(id).finish(),
-            Task::Echo(_) | Task::HearPush(_) | Task::Ping(_) | Task::Perf(_) => {}
+            Task::Echo(_) | Task::ReceivePush(_) | Task::Ping(_) | Task::Perf(_) => {}
         }
         self.work.get_or_insert_default().tasks.insert(id, task);
         self.advance(connection, now, id);

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::{
     Failure,
-    identify::{Hear, Tell},
+    identify::{InfoReceiver, InfoSender},
     perf::Serve,
     ping::{Echo, Ping},
 };
@@ -28,13 +28,13 @@ pub(super) enum Task {
     /// This node pings.
     Ping(Box<Ping>),
     /// The peer asks who this node is.
-    Answer(Tell),
+    Answer(InfoSender),
     /// This node says what has changed.
-    Push(Tell),
+    Push(InfoSender),
     /// This node asks who the peer is.
-    Ask(Hear),
+    Ask(InfoReceiver),
     /// The peer says what has changed.
-    HearPush(Hear),
+    ReceivePush(InfoReceiver),
     /// The peer measures the throughput.
     Perf(Box<Serve>),
 }
@@ -55,7 +55,7 @@ impl Task {
         match self {
             Self::Echo(_) | Self::Ping(_) => ping::PROTOCOL,
             Self::Answer(_) | Self::Ask(_) => identify::PROTOCOL,
-            Self::Push(_) | Self::HearPush(_) => identify::PUSH_PROTOCOL,
+            Self::Push(_) | Self::ReceivePush(_) => identify::PUSH_PROTOCOL,
             Self::Perf(_) => perf::PROTOCOL,
         }
     }
@@ -65,7 +65,7 @@ impl Task {
             Self::Echo(_) => None,
             Self::Ping(ping) => ping.deadline,
             Self::Answer(tell) | Self::Push(tell) => tell.deadline,
-            Self::Ask(hear) | Self::HearPush(hear) => hear.poll_timeout(),
+            Self::Ask(hear) | Self::ReceivePush(hear) => hear.poll_timeout(),
             Self::Perf(serve) => Some(serve.deadline).filter(|deadline| *deadline != Instant::NEVER),
         }
     }
@@ -76,7 +76,7 @@ impl Task {
             Self::Ping(ping) if ping.is_wanted() => Done::Pinged(Err(Failure::Open(error))),
             Self::Ask(hear) => Done::Asked(hear.ticket, Err(Failure::Open(error))),
             Self::Push(_) => Done::Pushed(PushOutcome::Failed),
-            Self::Echo(_) | Self::Ping(_) | Self::Answer(_) | Self::HearPush(_) | Self::Perf(_) => Done::Nothing,
+            Self::Echo(_) | Self::Ping(_) | Self::Answer(_) | Self::ReceivePush(_) | Self::Perf(_) => Done::Nothing,
         }
     }
 
@@ -104,7 +104,7 @@ impl Task {
                 let reset = outcome.is_err().then_some(NO_ERROR);
                 (Done::Asked(hear.ticket, outcome), reset)
             }
-            Self::HearPush(hear) => match hear.advance(connection, now, id).transpose()? {
+            Self::ReceivePush(hear) => match hear.advance(connection, now, id).transpose()? {
                 Ok(received) => (Done::HeardPush(hear.ticket, received), None),
                 Err(_) => (Done::Nothing, Some(PROTOCOL_VIOLATION)),
             },

@@ -103,7 +103,7 @@ pub async fn a_cancelled_save_does_not_disturb_the_next(ends: &Ends) {
 /// Waiting calls end, later ones fail, and the store is free.
 pub async fn a_shutdown_ends_every_call_and_unlocks_the_store(ends: &Ends) {
     let (alice, bob, id) = pair(ends).await;
-    let fetch = alice.files.fetch(ContentId::of(b"unknown")).patience(LONG).keep();
+    let fetch = alice.files.fetch(ContentId::of(b"unknown")).idle_timeout(LONG).keep();
     let calls = join3(fetch, alice.files.copies(id, 1), alice.files.lost(id));
     let ((fetched, copied, lost), ()) = join(calls, cut_off_calls(&alice.node)).await;
     for result in [fetched.map(drop), copied, lost, alice.files.add(alice.at("out")).await.map(drop)] {

@@ -74,7 +74,7 @@ impl Workplace {
         let mut contents = Vec::new();
         for release in team.resolve(&[spec.parse().unwrap()]).unwrap() {
             let path = self.home.path().join(release.to_string());
-            team.fetch(&release).patience(LONG).save(&path).await.unwrap();
+            team.fetch(&release).idle_timeout(LONG).save(&path).await.unwrap();
             contents.push(fs::read_to_string(path).unwrap());
         }
         contents

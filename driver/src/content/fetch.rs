@@ -82,9 +82,8 @@ impl<'a> Fetch<'a> {
     }
 
     /// Sets the time without a provider after which the fetch fails. Raising it bridges longer cuts. Default: 10 s.
-    #[doc(alias = "timeout")]
-    pub fn patience(mut self, patience: Duration) -> Self {
-        self.request.patience = patience;
+    pub fn idle_timeout(mut self, idle_timeout: Duration) -> Self {
+        self.request.idle_timeout = idle_timeout;
         self
     }
 
@@ -254,7 +253,7 @@ impl Fetching<'_> {
         let dht = dht.in_background();
         for provider in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_PROVIDERS).await.unwrap_or_default() {
             // The DHT has put those addresses into the book that are safe to dial. A DNS name could lead anywhere.
-            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, provider.id, &[]));
+            self.shared.with(|_, machine, now| machine.add_provider(now, &self.id, provider.id, &[]));
         }
     }
 }

@@ -198,7 +198,7 @@ impl State {
         let (id, end) = match event {
             // The worker has removed content that is really lost. The rest has moved, or descriptors were short.
             Event::Lost(id) => return self.update(machine, id),
-            Event::HoldersWanted(id) => (id, None),
+            Event::ProvidersWanted(id) => (id, None),
             Event::Fetched(list) => (list.id(), Some(Ok(list))),
             Event::Failed(id, error) => (id, Some(Err(error.into()))),
         };

@@ -111,7 +111,7 @@ impl Dht {
     /// See [`Error`].
     #[doc(alias("get_providers", "find_providers", "FindProviders"))]
     pub async fn find_holders(&self, key: Key, enough: usize) -> Result<Vec<Contact>, Error> {
-        self.find(Target::Holders(key), enough).await
+        self.find(Target::Providers(key), enough).await
     }
 
     /// Finds the 20 servers that are closest to `key` and answer, the closest first.

@@ -96,7 +96,7 @@ impl Receiving {
         *self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the sender has stopped answering. It is dialed again until the [timeout](Config::patience) runs out.
+    /// Whether the sender has stopped answering. It is dialed again until the [timeout](Config::idle_timeout) runs out.
     pub fn is_cut(&self) -> bool {
         self.end.with(|receiver| receiver.is_cut())
     }
@@ -173,7 +173,7 @@ impl Receiving {
         }
 
         let (sender, (id, size)) = self.end.wait(|receiver| Some((receiver.offer()?.0, receiver.manifest()?))).await?;
-        let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
+        let fetch = self.end.content.fetch(id).from(sender).max_size(size).idle_timeout(self.fetch_timeout);
         let report = |Progress { done, .. }| self.end.with(|receiver| receiver.set_progress(done, 0));
         let bytes = fetch.progress(report).bytes().await?;
         self.end.with(|receiver| receiver.set_progress(0, 0));
@@ -193,7 +193,7 @@ impl Receiving {
         };
         let manifest = self.manifest().await?;
         let (sender, id, size) = self.end.wait(ready).await?;
-        let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
+        let fetch = self.end.content.fetch(id).from(sender).max_size(size).idle_timeout(self.fetch_timeout);
         let (path, is_inside) = match destination {
             Destination::As(path) => (path, false),
             Destination::Inside(folder) => (folder, true),

@@ -188,7 +188,7 @@ fn content_that_is_opened_during_a_shutdown_can_fetch_and_serves_nothing() {
 
         let at_alice = Content::builder(&alice).open().await.unwrap();
         let of_alice = at_alice.add_bytes("late").await.unwrap();
-        let refused = at_bob.fetch(of_alice).from(alice.peer_id()).patience(2 * SECOND).bytes();
+        let refused = at_bob.fetch(of_alice).from(alice.peer_id()).idle_timeout(2 * SECOND).bytes();
         let (fetched, refused) = join(at_alice.fetch(of_bob).bytes(), refused).await;
         assert_eq!(fetched.unwrap().len(), LEN);
         assert_matches!(refused, Err(ContentError::Fetch(FetchError::Unanswered(_, Failure::Reset))));
@@ -208,7 +208,7 @@ fn a_provider_ends_promptly_or_reports_the_pieces_that_it_cuts_off() {
             let id = at_alice.add_bytes(vec![1; 5 * LEN]).await.unwrap();
 
             let (fetched, (result, took)) = join(at_bob.fetch(id).bytes(), shut_down_soon(&alice, deadline)).await;
-            assert_matches!(fetched, Err(ContentError::Fetch(FetchError::HolderLeft(_))));
+            assert_matches!(fetched, Err(ContentError::Fetch(FetchError::ProviderLeft(_))));
             assert_eq!(result.err().map(|error| error.protocols), (deadline != ENOUGH).then(|| vec![PROTOCOL]));
             assert!(took < 3 * SECOND, "{took:?}");
         });

@@ -66,8 +66,7 @@ pub struct Request {
     pub resume: bool,
     /// Time without a provider after which the fetch fails, rounded up to seconds. Raising it bridges longer cuts.
     /// Default: 10 s.
-    #[doc(alias = "timeout")]
-    pub patience: Duration,
+    pub idle_timeout: Duration,
 }
 
 impl Default for Request {
@@ -77,7 +76,7 @@ impl Default for Request {
             is_public: false,
             max_size: MAX_SIZE,
             resume: false,
-            patience: Duration::from_secs(10),
+            idle_timeout: Duration::from_secs(10),
         }
     }
 }

@@ -8,9 +8,8 @@ use crate::hash::{ContentId, HashList};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// A fetch has gained nothing for a second. Pass any that a DHT knows to
-    /// [`add_holder`](super::Transfers::add_holder).
-    #[doc(alias = "ProvidersWanted")]
-    HoldersWanted(ContentId),
+    /// [`add_provider`](super::Transfers::add_provider).
+    ProvidersWanted(ContentId),
     /// Every piece is verified and written. The content is served until it is [removed](super::Transfers::remove).
     Fetched(HashList),
     /// A fetch has ended, and its pieces are no longer served.
@@ -49,8 +48,7 @@ pub enum FetchError {
     Unanswered(PeerId, Failure),
     /// The last provider is shutting down, or its connection has ended and no new one could be made.
     #[error("the only holder, {0}, has left; {advice}", advice = self.advice())]
-    #[doc(alias = "ProviderLeft")]
-    HolderLeft(PeerId),
+    ProviderLeft(PeerId),
     /// The last provider has stopped serving the content.
     #[error("the only holder, {0}, no longer has the content; {advice}", advice = self.advice())]
     Withdrawn(PeerId),
@@ -85,7 +83,7 @@ pub enum FetchError {
 septa_core::error_hints!(FetchError {
     Self::NoPeers => "give the address of one that has the content",
     Self::NotFound => "check the id and that a provider is running, and name a provider of release 0.1.2 with `from`",
-    Self::HolderLeft(_) => "fetch again when it is back",
+    Self::ProviderLeft(_) => "fetch again when it is back",
     Self::Withdrawn(_) => "its file was changed or removed",
     Self::Stalled => "try again later",
     Self::TooManyFetches => "wait for one, or raise max_fetches",
@@ -98,7 +96,7 @@ septa_core::error_codes!(FetchError {
     Self::Unanswered(_, Failure::TimedOut) | Self::Stalled => ("timed_out", true),
     Self::Unanswered(_, Failure::Unreachable) => ("unreachable", true),
     Self::Unanswered(_, Failure::Violation) | Self::Corrupt(_) => ("protocol_violation", false),
-    Self::Unanswered(..) | Self::HolderLeft(_) => ("lost", true),
+    Self::Unanswered(..) | Self::ProviderLeft(_) => ("lost", true),
     Self::TooLarge { .. } => ("too_long", false),
     Self::Disk => ("io", false),
     Self::TooManyFetches => ("limit_reached", true),

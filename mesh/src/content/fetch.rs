@@ -192,10 +192,10 @@ impl Fetch {
         self.starved = if is_starved { self.starved.saturating_add(1) } else { 0 };
         self.stalled = if is_starved { self.stalled.saturating_add(1) } else { 0 };
         self.deserted = if is_deserted { self.deserted.saturating_add(1) } else { 0 };
-        if is_deserted && TICK.saturating_mul(self.deserted) >= self.request.patience {
+        if is_deserted && TICK.saturating_mul(self.deserted) >= self.request.idle_timeout {
             return Err(self.cause);
         }
-        if TICK.saturating_mul(self.stalled) > config.answer_timeout.saturating_mul(2).max(self.request.patience) {
+        if TICK.saturating_mul(self.stalled) > config.answer_timeout.saturating_mul(2).max(self.request.idle_timeout) {
             return Err(if is_deserted { self.cause } else { FetchError::Stalled });
         }
         self.sources.thin_out(is_starved);

@@ -154,8 +154,8 @@ impl Transfers {
                         }
                     }
 
-                    if fetch.starved % SEARCH_INTERVAL == 1 && !self.events.contains(&Event::HoldersWanted(*id)) {
-                        self.events.push_back(Event::HoldersWanted(*id));
+                    if fetch.starved % SEARCH_INTERVAL == 1 && !self.events.contains(&Event::ProvidersWanted(*id)) {
+                        self.events.push_back(Event::ProvidersWanted(*id));
                     }
                 }
                 Err(error) => failed.push((*id, error)),

@@ -68,7 +68,7 @@ pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/content/1.0.0")
 /// * While [`has_jobs`](Self::has_jobs) is true, take each [`Job`] from [`poll_disk`](Self::poll_disk). Read or write
 ///   its piece, check it with [`Piece::verify`], and pass the outcome to [`handle_disk`](Self::handle_disk). Jobs can
 ///   run on other threads, in any order.
-/// * On [`Event::HoldersWanted`], search the DHT and call [`add_holder`](Self::add_holder).
+/// * On [`Event::ProvidersWanted`], search the DHT and call [`add_provider`](Self::add_provider).
 ///
 /// A shutdown of the node waits for the fetches, and for the pieces that peers have requested, so go on running jobs.
 /// Further requests are refused, and their senders turn to other providers or to this node's next process.
@@ -221,7 +221,7 @@ impl Transfers {
         self.contents.insert(id, Entry { since: self.serial, ..Entry::default() });
         self.unblinded.insert(blind(&id), id);
         for peer in named.into_iter().rev() {
-            self.add_holder(now, &id, peer, &[]);
+            self.add_provider(now, &id, peer, &[]);
         }
         Ok(())
     }
@@ -229,8 +229,7 @@ impl Transfers {
     /// Tells a running fetch of a peer that should have the content. The addresses are dialed whatever their scope.
     ///
     /// The peer is told the id only once it has proven that it knows the id, because anybody can claim to be a provider.
-    #[doc(alias = "add_provider")]
-    pub fn add_holder(&mut self, _now: Instant, id: &ContentId, peer: PeerId, addrs: &[Multiaddr]) {
+    pub fn add_provider(&mut self, _now: Instant, id: &ContentId, peer: PeerId, addrs: &[Multiaddr]) {
         let Some(fetch) = self.fetches.get_mut(id).filter(|_| peer != self.local) else { return };
         fetch.sources.add_named(peer);
         self.commands.extend(addrs.iter().map(|addr| Wish::Learn { peer, addr: addr.clone(), source: None }));

@@ -122,7 +122,7 @@ impl Fetch {
         let cause = match failure {
             None if source.is_complete() => FetchError::Withdrawn(peer),
             Some(Failure::TimedOut) if source.is_complete() => FetchError::Stalled,
-            Some(_) if source.is_complete() => FetchError::HolderLeft(peer),
+            Some(_) if source.is_complete() => FetchError::ProviderLeft(peer),
             Some(failure) if source.is_kept => FetchError::Unanswered(peer, failure),
             _ => FetchError::NotFound,
         };

@@ -18,8 +18,8 @@ pub enum Target {
     ///
     /// If too few can be dialed, those without an address or with a DNS name are looked up like a [`Peer`](Self::Peer).
     /// Those that still cannot be dialed come last.
-    #[doc(alias("Providers", "provider record"))]
-    Holders(Key),
+    #[doc(alias = "provider record")]
+    Providers(Key),
     /// Up to 20 servers that answer, the closest to the key first.
     Closest(Key),
 }

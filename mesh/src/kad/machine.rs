@@ -185,7 +185,7 @@ impl Kademlia {
         self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
         let (goal, key, max) = match target {
             Target::Peer(peer) => (Goal::Peer(peer), peer.into(), 1),
-            Target::Holders(key) => (Goal::Providers, key, MAX_PROVIDERS),
+            Target::Providers(key) => (Goal::Providers, key, MAX_PROVIDERS),
             Target::Closest(key) => (Goal::Closest, key, K),
         };
         let query = self.start(now, Origin::Application, goal, key, enough.clamp(1, max));

@@ -9,7 +9,7 @@
 //!
 //! fn search(host: &mut Host, now: Instant) -> Result<Running<Kademlia>, Box<dyn std::error::Error>> {
 //!     let dht = Config::new("office")?.run_on(host, now)?;
-//!     host[dht].find(now, Target::Holders(Key::sha256(b"printer")), 3)?;
+//!     host[dht].find(now, Target::Providers(Key::sha256(b"printer")), 3)?;
 //!     Ok(dht)
 //! }
 //!

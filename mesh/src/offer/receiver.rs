@@ -37,13 +37,12 @@ pub struct Config {
     pub search: Duration,
     /// Time without a response or a byte after which the sender has left. Raising it bridges longer cuts.
     /// Default: 30 s.
-    #[doc(alias = "timeout")]
-    pub patience: Duration,
+    pub idle_timeout: Duration,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { search: Duration::from_secs(4), patience: Duration::from_secs(30) }
+        Self { search: Duration::from_secs(4), idle_timeout: Duration::from_secs(30) }
     }
 }
 
@@ -60,7 +59,7 @@ pub enum SenderError {
     /// This peer is at the given address, and has no offer for this code.
     #[error("the peer at that address offers nothing")]
     NoOffer(PeerId),
-    /// The [timeout](Config::patience) has run out.
+    /// The [timeout](Config::idle_timeout) has run out.
     #[error("the sender has left, or the network is down")]
     Lost,
     /// See [`Stage::Withdrawn`].
@@ -143,9 +142,9 @@ impl Receiver {
         }
     }
 
-    /// Returns the [timeout](crate::content::Request::patience) for fetches from the sender.
+    /// Returns the [timeout](crate::content::Request::idle_timeout) for fetches from the sender.
     pub fn fetch_timeout(&self) -> Duration {
-        self.config.patience.saturating_add(EXTRA_FETCH_TIME)
+        self.config.idle_timeout.saturating_add(EXTRA_FETCH_TIME)
     }
 
     /// Returns the id and the size of the [`Manifest`](crate::folder::Manifest), by which the caller saves the content.
@@ -236,7 +235,7 @@ impl Receiver {
     /// Returns the error if the current silence is too long.
     fn overdue(&self) -> Option<SenderError> {
         // A tick of silence is normal.
-        let is_lost = self.silence > self.config.patience.max(TICK);
+        let is_lost = self.silence > self.config.idle_timeout.max(TICK);
         match &self.address {
             _ if self.offer.is_some() => is_lost.then_some(SenderError::Lost),
             _ if self.silence < self.config.search => None,

@@ -19,8 +19,7 @@ pub struct Config {
     pub compare_interval: Duration,
     /// Time that a neighbour has for a small index before another one is asked, too. Each 64 KiB add a second.
     /// Raising it lets a silent peer delay news for longer. Default: 2 s.
-    #[doc(alias = "timeout")]
-    pub patience: Duration,
+    pub index_timeout: Duration,
     /// Maximum length of all records about packages remembered of one key, including those that have left its index.
     /// Further ones are refused. Stops a publisher from filling memory by replacing its index. Default: 32 MiB.
     pub max_kept_len: usize,
@@ -34,7 +33,7 @@ impl Default for Config {
             pause: Duration::from_secs(10),
             burst: 10,
             compare_interval: Duration::from_secs(600),
-            patience: Duration::from_secs(2),
+            index_timeout: Duration::from_secs(2),
             max_kept_len: 32 * 1024 * 1024,
             min_followers: 4,
         }

@@ -58,7 +58,7 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     let builder = context.node(context.identity(None)?, None)?.transport_fallback(fallback);
     let node = start(context, builder, &args.network).await?;
     let (mut paths, has_mdns) = (path_events(&node), !args.network.no_mdns);
-    let config = Config { search: if has_mdns { args.search } else { Duration::ZERO }, patience: args.timeout };
+    let config = Config { search: if has_mdns { args.search } else { Duration::ZERO }, idle_timeout: args.timeout };
     let receiving = Receiving::open(&node, &code, address, config).await.map_err(failure::of_receiver)?;
     let receiving = if has_mdns { receiving.with_mdns() } else { receiving };
 

@@ -123,7 +123,7 @@ impl Job<'_> {
                 Some(release) if release.id == entry.id.0 => registry.fetch(release),
                 _ => self.service.files.fetch(entry.id.0).max_size(entry.size),
             };
-            fetch.patience(self.call.timeout).progress(|now| self.events.progress(entry, now.done, now.total))
+            fetch.idle_timeout(self.call.timeout).progress(|now| self.events.progress(entry, now.done, now.total))
         };
         let save = async {
             // The copy in the store is passed on even after the project is deleted.

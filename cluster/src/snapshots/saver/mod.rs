@@ -36,7 +36,7 @@ const SLOW_CALL: Duration = Duration::from_secs(10);
 /// A call gets both times once more for each so many bytes that it is expected to move.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 /// Each timeout doubles the next, up to this factor, so that a slow line still gets its snapshot through.
-const MAX_PATIENCE: u32 = 16;
+const MAX_TIMEOUT_FACTOR: u32 = 16;
 /// Time for which the loss of all snapshots is reported.
 const LOSS_REPORT: Duration = Duration::from_secs(3600);
 
@@ -83,7 +83,7 @@ pub(crate) struct Saver {
     /// Whether the next round reads every snapshot again.
     is_check_due: bool,
     /// The factor on the timeout of a call.
-    patience: u32,
+    timeout_factor: u32,
     /// The digest of the state at the latest heartbeat or save.
     digest: u128,
     /// The numbers of the latest rounds that have begun, have saved and have failed.
@@ -151,7 +151,7 @@ impl Saver {
             round: None,
             next_round,
             is_check_due: false,
-            patience: 1,
+            timeout_factor: 1,
             digest: 0,
             begun: 0,
             saved: 0,
@@ -232,13 +232,13 @@ impl Saver {
     }
 
     fn timeout(&self, round: &Round) -> Duration {
-        CALL_TIMEOUT.saturating_mul(round.weight).saturating_mul(self.patience)
+        CALL_TIMEOUT.saturating_mul(round.weight).saturating_mul(self.timeout_factor)
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         if let Some(round) = self.round.as_ref().filter(|_| self.poll_timeout() <= now) {
             let cause = no_response(self.timeout(round));
-            self.patience = self.patience.saturating_mul(2).min(MAX_PATIENCE);
+            self.timeout_factor = self.timeout_factor.saturating_mul(2).min(MAX_TIMEOUT_FACTOR);
             self.fail(now, Some(cause));
         }
         if self.round.is_none() && self.next_round <= now {

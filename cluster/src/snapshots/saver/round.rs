@@ -149,7 +149,7 @@ impl Saver {
             self.fail(now, Some(cause));
         } else {
             self.error = None;
-            self.patience = 1;
+            self.timeout_factor = 1;
         }
     }
 }

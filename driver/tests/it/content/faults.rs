@@ -100,7 +100,7 @@ fn a_fetch_outlasts_a_cut_and_names_a_provider_that_left() {
     let result = row.interrupt(bob.fetch(folder).save(row.at("to/copy")), || {
         drop(row.run(row.nodes[0].shutdown_gracefully(Duration::ZERO)))
     });
-    assert_fails!(result, ContentError::Fetch(FetchError::HolderLeft(_)));
+    assert_fails!(result, ContentError::Fetch(FetchError::ProviderLeft(_)));
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn only_a_named_peer_is_told_the_id() {
     let list = file(3);
     let mut rig = Rig::new(2);
     rig.fetch(&list, Request { from: vec![peer_id(1)], ..Request::default() });
-    rig.machine.add_holder(rig.now, &list.id(), peer_id(7), &[]);
+    rig.machine.add_provider(rig.now, &list.id(), peer_id(7), &[]);
     assert_eq!(told(&mut rig, &list), [peer_id(1)]);
 
     let mut rig = Rig::new(1);

@@ -23,12 +23,12 @@ fn each_failure_has_its_cause() {
     let unreachable = |_, _| Some(Err(Failure::Unreachable));
     assert_eq!(cause(&mut Rig::fetching(0, list), 10, unreachable), FetchError::NoPeers);
     assert_eq!(cause(&mut Rig::fetching(3, list), 10, |_, _| gone()), FetchError::NotFound);
-    assert_eq!(cause(&mut halfway(list), 11, unreachable), FetchError::HolderLeft(provider));
+    assert_eq!(cause(&mut halfway(list), 11, unreachable), FetchError::ProviderLeft(provider));
     assert_eq!(cause(&mut halfway(list), 11, |_, _| gone()), FetchError::Withdrawn(provider));
     assert_eq!(cause(&mut halfway(list), 11, |_, _| Some(Ok(Bytes::new()))), FetchError::Corrupt(provider));
     assert_eq!(cause(&mut halfway(list), 122, |_, _| response(&header(list, Status::Busy), &[])), FetchError::Stalled);
     let rig = &mut Rig::new(0);
-    rig.fetch(list, Request { from: vec![provider], patience: 3 * SECOND, ..Request::default() });
+    rig.fetch(list, Request { from: vec![provider], idle_timeout: 3 * SECOND, ..Request::default() });
     assert_eq!(cause(rig, 3, unreachable), FetchError::Unanswered(provider, Failure::Unreachable));
 }
 

@@ -123,11 +123,11 @@ fn the_only_provider_among_many_neighbours_is_found_and_remembered() {
 fn providers_are_wanted_after_a_second() {
     let list = file(3);
     let rig = &mut Rig::fetching(1, &list);
-    for event in [None, Some(Event::HoldersWanted(list.id()))] {
+    for event in [None, Some(Event::ProvidersWanted(list.id()))] {
         rig.run(SECOND / 2, |_, _| gone());
         assert_eq!(rig.machine.poll_event(), event);
     }
-    rig.machine.add_holder(rig.now, &list.id(), peer_id(7), &[]);
+    rig.machine.add_provider(rig.now, &list.id(), peer_id(7), &[]);
     rig.settle(|_, part| honest(&list, part));
     assert_eq!(rig.results(), [Event::Fetched(list)]);
 }

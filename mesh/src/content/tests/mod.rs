@@ -165,7 +165,9 @@ impl Rig {
 
     /// The events, apart from requests for providers.
     fn results(&mut self) -> Vec<Event> {
-        iter::from_fn(|| self.machine.poll_event()).filter(|event| !matches!(event, Event::HoldersWanted(_))).collect()
+        iter::from_fn(|| self.machine.poll_event())
+            .filter(|event| !matches!(event, Event::ProvidersWanted(_)))
+            .collect()
     }
 
     fn commands(&mut self) -> Vec<Wish> {

@@ -37,7 +37,7 @@ fn a_dial_adds_its_median_time_to_the_soft_deadline() {
 #[test]
 fn a_small_network_waits_for_the_slow_peer_that_knows() {
     let s = &mut Scene::knowing(&by_distance(5));
-    s.find(Target::Holders(key()), 1);
+    s.find(Target::Providers(key()), 1);
     s.run(9 * SECOND, |peer, kind| nothing(peer, kind).filter(|_| peer != 1));
     let (_, late) = s.unanswered.remove(0);
     s.deliver(&late, naming(&[], &[0, 8, 9]).unwrap());
@@ -62,7 +62,7 @@ fn twenty_are_asked_unless_the_three_closest_know_a_provider() {
     let peers = by_distance(25);
     for (knower, expected) in [(2, (3, 1)), (3, (20, 1)), (19, (20, 1)), (20, (20, 0))] {
         let s = &mut Scene::knowing(&peers);
-        s.find(Target::Holders(key()), usize::MAX);
+        s.find(Target::Providers(key()), usize::MAX);
         let asked = s.run(SECOND, |peer, _| naming(&[], if peer == peers[knower] { &[99, 99] } else { &[] }));
         assert_eq!((asked, s.found.len()), expected);
     }
@@ -83,11 +83,11 @@ fn a_query_waits_five_seconds_for_its_first_server() {
 #[test]
 fn there_are_32_queries_with_10_requests_each_and_256_in_all() {
     let s = &mut Scene::knowing(&by_distance(25));
-    let first = s.find(Target::Holders(key()), 1);
+    let first = s.find(Target::Providers(key()), 1);
     assert_eq!(s.run(MILLI, |_, _| None), 10);
-    (1..32).for_each(|_| _ = s.find(Target::Holders(key()), 1));
+    (1..32).for_each(|_| _ = s.find(Target::Providers(key()), 1));
     assert_eq!(s.run(MILLI, |_, _| None), 246);
-    assert_eq!(s.node.find(s.now, Target::Holders(key()), 1), Err(Error::TooManyQueries));
+    assert_eq!(s.node.find(s.now, Target::Providers(key()), 1), Err(Error::TooManyQueries));
     assert_eq!(s.node.provide(s.now, key()), Err(Error::TooManyQueries));
     s.node.cancel(first);
     assert!(s.node.provide(s.now, key()).is_ok());
@@ -120,7 +120,7 @@ fn a_public_liar_aims_three_dials_at_a_network_and_none_at_a_private_one() {
     let s = &mut Scene::knowing(&[]);
     s.node.limit_ip_groups(true);
     s.connect(at(1, [198, 51, 100, 1]));
-    s.find(Target::Holders(key()), 9);
+    s.find(Target::Providers(key()), 9);
     let name = with_addr(8, "/dns4/localhost/tcp/1");
     let private = [contact(6), at(7, [127, 0, 0, 1]), name, relayed(9, [10, 0, 0, 1])];
     let victims = (2..6).map(|peer| at(peer, [203, 0, 113, peer as u8])).chain([relayed(10, [203, 0, 113, 1])]);
@@ -151,7 +151,7 @@ fn false_addresses_do_not_hide_a_peer() {
 #[test]
 fn circuits_of_peers_and_providers_enter_the_book() {
     let (s, [peer, provider]) = (&mut Scene::knowing(&[1]), [2, 3].map(|peer| [relayed(peer, [10, 9, 9, 9])]));
-    s.find(Target::Holders(key()), 2);
+    s.find(Target::Providers(key()), 2);
     s.run(SECOND, |_, _| Some(Ok(message(&peer, &provider))));
     assert_eq!(s.learned, [provider, peer].map(|[contact]| (contact.id, contact.addrs[0].clone())));
 }
@@ -179,7 +179,7 @@ fn four_names_are_dialed_in_turn_within_the_scope_of_their_source() {
 fn a_circuit_through_a_name_is_dialed_like_a_name() {
     let circuit = format!("/dns4/example.org/tcp/1/p2p/{}/p2p-circuit", peer_id(999));
     let (s, providers) = (&mut Scene::knowing(&[1]), [with_addr(9, &circuit)]);
-    s.find(Target::Holders(key()), 1);
+    s.find(Target::Providers(key()), 1);
     s.run(SECOND, |peer, _| Some(if peer == 1 { Ok(message(&[], &providers)) } else { Err(Failure::Unreachable) }));
     assert_eq!(s.dials, [(providers[0].addrs[0].with_peer(peer_id(9)).unwrap(), Scope::Network)]);
     assert_eq!(s.learned, []);
@@ -203,7 +203,7 @@ fn providers_that_cannot_be_dialed_do_not_end_a_search_and_come_last() {
     let (near, far) = (Vec::from_iter((100..250).map(quic)), Vec::from_iter((100..250).map(quic).chain([contact(99)])));
     for (enough, expected) in [(1, &[99][..]), (3, &[99, 100, 101])] {
         let s = &mut Scene::knowing(&peers);
-        s.find(Target::Holders(key()), enough);
+        s.find(Target::Providers(key()), enough);
         s.run(SECOND, |peer, _| Some(Ok(message(&[], if peer == peers[19] { &far } else { &near }))));
         assert_eq!((&*s.found, s.asked.len(), s.finished), (expected, 20, Some((Duration::ZERO, true))));
     }
@@ -213,7 +213,7 @@ fn providers_that_cannot_be_dialed_do_not_end_a_search_and_come_last() {
 fn a_provider_with_only_quic_ends_the_search_of_a_node_that_has_it() {
     let (s, provider) = (&mut Scene::knowing(&by_distance(25)), with_addr(100, "/ip4/10.0.0.9/udp/1/quic-v1"));
     s.node.set_transports([Transport::Tcp, Transport::Quic].into_iter().collect());
-    s.find(Target::Holders(key()), 1);
+    s.find(Target::Providers(key()), 1);
     s.run(SECOND, |_, _| Some(Ok(message(&[], core::slice::from_ref(&provider)))));
     assert_eq!((&*s.found, s.learned.len()), (&[100][..], 1));
     assert!(s.asked.len() < 20, "{:?}", s.asked);
@@ -223,7 +223,7 @@ fn a_provider_with_only_quic_ends_the_search_of_a_node_that_has_it() {
 fn up_to_20_providers_without_an_address_are_looked_up() {
     for (alive, expected) in [(119, 119), (120, 100)] {
         let (s, providers) = (&mut Scene::knowing(&[1]), Vec::from_iter((100..130).map(without_addr)));
-        s.find(Target::Holders(key()), 1);
+        s.find(Target::Providers(key()), 1);
         // The lookups run one after another, in the order of the providers.
         let mut sought = 100..;
         s.run(SECOND, |peer, kind| match kind {
@@ -239,7 +239,7 @@ fn up_to_20_providers_without_an_address_are_looked_up() {
 #[test]
 fn the_lookups_of_providers_end_with_their_search() {
     let s = &mut Scene::knowing(&[1]);
-    let search = s.find(Target::Holders(key()), 2);
+    let search = s.find(Target::Providers(key()), 2);
     let response = message(&[], &[7, 8, 9].map(without_addr));
     s.run(SECOND, |_, kind| (kind == Kind::GetProviders).then(|| Ok(response.clone())));
     assert_eq!(s.node.queries.len(), 3);

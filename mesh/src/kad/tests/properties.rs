@@ -27,7 +27,7 @@ proptest! {
         (goal, enough) in (0..3_usize, 0..30_usize),
     ) {
         let s = &mut Scene::knowing(&known);
-        s.find([Target::Peer(peer_id(7)), Target::Holders(key()), Target::Closest(key())][goal].clone(), enough);
+        s.find([Target::Peer(peer_id(7)), Target::Providers(key()), Target::Closest(key())][goal].clone(), enough);
         let mut asked = Vec::new();
         for (choice, delay) in order {
             s.run(delay * MILLI, |_, _| None);

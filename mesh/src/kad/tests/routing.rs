@@ -87,7 +87,7 @@ fn a_node_joins_again_after_a_stall_of_its_last_server() {
     s.connect(contact(1));
     s.run(60 * SECOND, nothing);
 
-    s.find(Target::Holders(key()), 1);
+    s.find(Target::Providers(key()), 1);
     s.run(25 * SECOND, |_, _| None);
     assert!(s.table().is_empty());
     s.run(25 * SECOND, nothing);

@@ -81,7 +81,7 @@ impl Follower {
         let gossiped = self.announcements.gossiped.get(&key).filter(|gossiped| Some(&gossiped.head) == self.head(&key));
         for (peer, neighbour) in &mut self.neighbours {
             // A peer that has just connected may have compared too early, and joined the topic too late.
-            let settled = neighbour.since.saturating_add(self.config.patience);
+            let settled = neighbour.since.saturating_add(self.config.index_timeout);
             if gossiped.is_none_or(|gossiped| neighbour.watched.remove(&key) || gossiped.at < settled) {
                 neighbour.unsent.insert(key);
             }
@@ -117,10 +117,10 @@ impl Follower {
 
     fn note_gossiped(&mut self, now: Instant, head: Head) {
         let key = head.key;
-        let check = now.saturating_add(self.config.patience);
+        let check = now.saturating_add(self.config.index_timeout);
         let mut pace = Pace::default();
         if let Some(last) = self.announcements.gossiped.get(&key) {
-            self.announcements.checks.remove(&(last.at.saturating_add(self.config.patience), key));
+            self.announcements.checks.remove(&(last.at.saturating_add(self.config.index_timeout), key));
             pace = last.pace;
         }
 

@@ -74,7 +74,7 @@ impl Neighbour {
 
     pub(super) fn compare(&mut self, now: Instant, config: &Config) {
         let round = self.asked.round.wrapping_add(1);
-        let awaited_until = Some(now.saturating_add(config.patience));
+        let awaited_until = Some(now.saturating_add(config.index_timeout));
         self.asked = Comparison { round, is_unsent: true, is_answered: false, awaited_until };
         self.knows_more_keys = false;
     }

@@ -162,7 +162,7 @@ impl Follower {
             let held = self.ledger.get(&key).map(|held| held.index.clone());
             let start = held.filter(|index| index.len() < head.size).unwrap_or_default();
             let extra = Duration::from_secs((head.size.saturating_sub(start.len()) / BYTES_PER_SECOND) as u64);
-            let due = now.saturating_add(self.config.patience).saturating_add(extra);
+            let due = now.saturating_add(self.config.index_timeout).saturating_add(extra);
             self.neighbours.entry(peer).and_modify(|from| from.transfers.request(now, head.clone(), start, due));
             self.ready.insert(peer);
             *is_used = true;

@@ -58,13 +58,13 @@ pub fn content_operations(data: &[u8]) {
     let input = &mut Input::new(data);
     let list = list(if input.bool() { Kind::Folder } else { Kind::File }, 1 + input.byte() % 12);
     let (machine, mut now) = (&mut machine(), Instant::EPOCH);
-    let options = Request { resume: input.bool(), patience: Duration::MAX, ..Request::default() };
+    let options = Request { resume: input.bool(), idle_timeout: Duration::MAX, ..Request::default() };
     machine.fetch(now, list.id(), options).unwrap();
     (0..4).for_each(|peer| machine.handle_connected(now, &arrival(peer, Role::Dialer, 0)));
     let (mut requests, mut jobs, mut written) = (Vec::new(), Vec::new(), BTreeSet::new());
     for step in 0..data.len() + 1000 {
         if step == data.len() {
-            machine.add_holder(now, &list.id(), peer_id(5), &[]);
+            machine.add_provider(now, &list.id(), peer_id(5), &[]);
         }
         requests.extend(iter::from_fn(|| machine.poll_question(now)));
         jobs.extend(iter::from_fn(|| machine.poll_disk()));

@@ -85,7 +85,7 @@ pub fn kad_operations(data: &[u8]) {
         match operation % 8 {
             _ if operation >= 128 => use_values(machine, now, operation, number, &mut queries),
             0 => queries.extend(machine.find(now, Target::Peer(peer), 1)),
-            1 => queries.extend(machine.find(now, Target::Holders(key), number.into())),
+            1 => queries.extend(machine.find(now, Target::Providers(key), number.into())),
             2 => queries.extend(machine.find(now, Target::Closest(key), number.into())),
             3 => queries.extend(machine.provide(now, key)),
             4 => machine.withdraw(&key),

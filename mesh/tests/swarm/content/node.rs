@@ -61,7 +61,7 @@ impl Node {
                 Event::Fetched(_) => self.fetched_at = Some(now),
                 Event::Lost(_) => self.has_lost_its_copy = true,
                 Event::Failed(_, error) => panic!("a fetch has failed at {now:?}: {error}"),
-                Event::HoldersWanted(_) => {}
+                Event::ProvidersWanted(_) => {}
             }
         }
         output

@@ -94,7 +94,7 @@ fn a_host_finds_a_provider_and_a_peer_unless_it_has_banned_that() {
     hosts.net.hosts[1][hosts.machines[1]].announce(hosts.net.now, &key).unwrap();
     hosts.run(SECOND);
     let expected = [Contact { id: peer(1), addrs: vec![addr(1)] }];
-    assert_eq!(hosts.find(2, Target::Holders(key)), expected);
+    assert_eq!(hosts.find(2, Target::Providers(key)), expected);
     assert_eq!(hosts.find(2, Target::Peer(peer(1))), expected);
 
     for _ in 0..100 {

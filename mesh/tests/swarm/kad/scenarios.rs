@@ -49,7 +49,7 @@ fn look_up_among_silent(mut net: Network) {
     assert!(
         net.query(providers, |node, machine, now| machine.provide(now, key_of(node))).iter().all(|told| told.complete)
     );
-    let wanted = |seeker| Target::Holders(key_of(providers[seekers.binary_search(&seeker).unwrap()]));
+    let wanted = |seeker| Target::Providers(key_of(providers[seekers.binary_search(&seeker).unwrap()]));
     let outcomes = net.query(seekers, |node, machine, now| machine.find(now, wanted(node), 1));
     let (p95, right) = summarize("a holder", &outcomes, providers.iter().copied());
     assert!(p95 < 1500 * MILLI && right >= 0.99);
@@ -70,7 +70,7 @@ fn all_find_all_in_one_private_network_that_starts_at_once() {
         }
     }
     net.query(&nodes[..30], |_, machine, now| machine.provide(now, key_of(0)));
-    let outcomes = net.query(&nodes, |_, machine, now| machine.find(now, Target::Holders(key_of(0)), 15));
+    let outcomes = net.query(&nodes, |_, machine, now| machine.find(now, Target::Providers(key_of(0)), 15));
     assert!(outcomes.iter().all(|outcome| outcome.found.len() == 15));
 }
 
@@ -103,7 +103,7 @@ fn censored(censors: usize, invented: usize) -> usize {
     let (provider, seekers) = nodes[nodes.len() - 11..].split_at(1);
     net.query(provider, |_, machine, now| machine.provide(now, key.clone()));
     seekers.iter().for_each(|node| net.swarm.machine_mut(*node).requests = 0);
-    let outcomes = net.query(seekers, |_, machine, now| machine.find(now, Target::Holders(key.clone()), 1));
+    let outcomes = net.query(seekers, |_, machine, now| machine.find(now, Target::Providers(key.clone()), 1));
     for seeker in seekers.iter().map(|node| &net.swarm.machines()[*node]) {
         assert!(seeker.requests <= MAX_QUESTIONS_PER_LOOKUP, "{}", seeker.requests);
         assert!(seeker.machine.peers().all(|peer| peer.id < peer_id(nodes.len())), "an invented peer is in a table");

@@ -107,10 +107,6 @@ impl Scenario for Service {
         self.coverage
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.coverage
-    }
-
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         run.simulation.set_max_steps(100_000_000);
         let fleet = Fleet::boot(run, self.hosts(run.nodes) as usize);

@@ -115,7 +115,7 @@ async fn call(world: &World<'_>, place: &Place, item: Item) {
 async fn fetch_from_leaving(world: &World<'_>, place: &Place, id: ContentId) -> u64 {
     let mut done = 0;
     let result = place.files.fetch(id).progress(|progress| done = progress.done).bytes().await;
-    let is_true = matches!(result, Ok(_) | Err(ContentError::Fetch(FetchError::HolderLeft(_))));
+    let is_true = matches!(result, Ok(_) | Err(ContentError::Fetch(FetchError::ProviderLeft(_))));
     if !is_true && done > 0 && !world.has_network_failed.get() {
         world.ledger().blame(CAUSE, format!("{result:?}"));
     }

@@ -127,7 +127,7 @@ impl Application<'_> {
             Query::Put(number) => machine.put(now, key(number), VALUE, 1),
             Query::Get => machine.get(now, key(0), None),
             Query::Provide(number) => Ok(machine.provide(now, key(number))?),
-            Query::Providers => Ok(machine.find(now, Target::Holders(key(0)), 1)?),
+            Query::Providers => Ok(machine.find(now, Target::Providers(key(0)), 1)?),
             Query::Closest => Ok(machine.find(now, Target::Closest(key(0)), 20)?),
         }
     }

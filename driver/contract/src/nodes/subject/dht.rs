@@ -43,7 +43,7 @@ impl Dht {
     pub(in crate::nodes) async fn find_provider(&self, key: &Key) -> Result<Option<Contact>, QueryError> {
         match self {
             Self::Async(dht) => Ok(dht.find_holders(key.clone(), 1).await?.pop()),
-            Self::Host(hosted) => Ok(find(hosted, Target::Holders(key.clone())).await?.pop()),
+            Self::Host(hosted) => Ok(find(hosted, Target::Providers(key.clone())).await?.pop()),
         }
     }
 
