@@ -148,9 +148,15 @@ impl Job<'_> {
             self.catch_up(&registry).await;
             return Ok(service.describe(&registry).await);
         }
+        let is_connected = |peer: PeerId| service.node.connection(&peer).is_some();
         let unreached = |cause: &str| {
-            let check =
-                if addresses.is_empty() { "add the ADDRESS of one" } else { "check that septa node runs there" };
+            let check = if addresses.iter().filter_map(Multiaddr::peer_id).chain([key]).any(is_connected) {
+                "ask a member for the line that septa follow prints there, and type all of it"
+            } else if addresses.is_empty() {
+                "add the ADDRESS of one"
+            } else {
+                "check that septa node runs there"
+            };
             let hint = format!("{check}; the registry stays followed until septa unfollow {key}");
             Failure::new(format_args!("no node of the registry was reached: {cause}"), hint)
         };

@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use septa_core::PeerId;
 use septa_driver::registry::{
-    FullName, Major, Name, Need, Package, PublishError, Registry, RegistryError, Release, Spec, Version,
+    Access, FullName, Major, Name, Need, Package, PublishError, Registry, RegistryError, Release, Spec, Version,
 };
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -33,7 +33,12 @@ impl Job<'_> {
                 Failure::new("only its owner can make a registry public", "leave out --public").with_code(NOT_OWNER)
             );
         } else if self.access().is_some() {
+            let was_private = !matches!(registry.access(), Access::Public);
             registry = self.own_registry().await?;
+            if was_private {
+                let what = "your registry is public now; its followers get no news until they run";
+                self.events.warn(format!("{what}: septa follow {} --public", registry.owner())).await;
+            }
         }
 
         let package = package(self, &registry, publication)?;
@@ -104,8 +109,11 @@ impl Job<'_> {
         }
         if is_temporary {
             let what = format!("{release} is published, but nobody can fetch it, because no running node has a copy");
-            let hint =
-                format!("run septa node here, or {MIRROR_HINT} and repeat this command; --copies 0 accepts this");
+            let hint = format!(
+                "run septa node here, or {MIRROR_HINT}, run septa follow {} MIRROR_ADDRESS here and repeat this \
+                 command; --copies 0 accepts this",
+                registry.owner()
+            );
             return Err(Failure::new(what, hint));
         }
         let what = format!("only this machine has {release}, and serves it only while it is awake");

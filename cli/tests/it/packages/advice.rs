@@ -193,6 +193,9 @@ fn a_fresh_clone_gets_only_its_locked_releases_of_a_private_registry() {
     bob.warns("get", "need its --read-key");
     assert_eq!(bob.read(&format!("{TOOL}/data")), "tool@1.0.0");
     bob.fails("get secret", "need its --read-key");
+    let key = alice.ok("follow")["registries"][0]["registry"].clone();
+    bob.fails(&format!("follow {} --timeout 2", text(&key)), "ask a member for the line");
+    alice.warns("publish ./tool --version 2.0.0 --copies 0 --public", "your registry is public now");
 }
 
 #[test]
