@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { createServer as createHttp } from 'node:http'
 import { createServer as createHttps } from 'node:https'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
@@ -19,8 +20,9 @@ function dial(address, options = {}, from = page) {
   )
 }
 
-async function listener() {
-  const { address } = await program('listen')
+/** @param {string[]} options */
+async function listener(...options) {
+  const { address } = await program('listen', ...options)
   return { address, port: Number(address.split('/')[4]), peer: address.slice(-52) }
 }
 
@@ -28,12 +30,29 @@ test('an address can be a multiaddr, a URL or HOST:PORT, with or without the id'
   const { address, port, peer } = await listener()
   for (const form of [
     ` ${address}\n`,
-    `/dns4/peer.test/tcp/${port}/ws`,
+    `/ip4/127.0.0.1/tcp/${port}/ws`,
     `ws://peer.test:${port}/p2p/${peer}`,
     `127.0.0.1:${port}`,
   ]) {
     assert.equal(await dial(form), `no error, but ${peer}`, form)
   }
+})
+
+test('a plain address of another machine needs its id, or anyPeer', async () => {
+  const { port, peer } = await listener()
+  for (const form of [`/dns4/peer.test/tcp/${port}/ws`, `ws://peer.test:${port}`, `127.0.0.1.test:${port}`]) {
+    assert.match(await dial(form), /^Invalid: an impostor could answer/, form)
+    assert.equal(await dial(form, { anyPeer: true }), `no error, but ${peer}`, form)
+  }
+})
+
+test('the page of another site gets in only if the listener names it', async () => {
+  const site = `http://site.test:${await listen(createHttp(testFiles))}`
+  const from = await open(`${site}/`)
+  const [closed, opened] = [await listener(), await listener('--allow-origin', site)]
+  assert.match(await dial(closed.address, {}, from), /^NotConnected: .*refuses the origin .*--allow-origin/)
+  assert.equal(await dial(opened.address, {}, from), `no error, but ${opened.peer}`)
+  await from.close()
 })
 
 test('a failed dial names its causes', async () => {
@@ -53,7 +72,7 @@ test('a failed dial names its causes', async () => {
 })
 
 test('a page on HTTPS dials wss: with its name and path, and is told why ws: fails', async () => {
-  const { port, peer } = await listener()
+  const { port, peer } = await listener('--allow-origin', '*')
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=proxy.test'
   const pem = execFileSync('openssl', request.split(' '), { stdio: 'pipe' })
   /** @type {string[]} */
@@ -83,7 +102,7 @@ test('a page on HTTPS dials wss: with its name and path, and is told why ws: fai
   for (const id of [peer.slice(0, 9), undefined]) {
     assert.match(await dial(`wss://proxy.test:${secure}/p2p/${id}`, {}, from), /^Invalid/)
   }
-  assert.match(await dial(`ws://peer.test:${port}`, {}, from), /a page on HTTPS cannot open ws:/)
+  assert.match(await dial(`ws://peer.test:${port}/p2p/${peer}`, {}, from), /a page on HTTPS cannot open ws:/)
   await from.close()
 })
 

@@ -65,6 +65,22 @@ test('requests are answered, refused, timed out and cancelled', async () => {
   assert.match(got[4], /^Lost/)
 })
 
+test('the refusal that a handler has received is not passed on', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  await near.evaluate((node) => {
+    node.requests('mail').serve(() => {
+      throw new septa.SeptaError('Refused', 'overloaded')
+    })
+  })
+  await far.evaluate((node) => {
+    node.requests('order').serve(({ peer }) => node.requests('mail').request(peer, 'receipt'))
+  })
+  assert.equal(
+    await near.evaluate((node, peer) => tools.failure(() => node.requests('order').request(peer, 'sku')), peerId),
+    'Refused: the handler failed or was stopped',
+  )
+})
+
 test('no more handlers run than were stated', async () => {
   const { near, far, peerId } = await relayed(page, other)
   const refusal = await far.evaluate((node) => {
