@@ -14,6 +14,7 @@ pub use septa_core::{
     },
     crypto::OpenFailed,
     group::{InvalidKey as InvalidGroupKey, Refusal as GroupRefusal},
+    hints::without_hint,
     host::{BuildError as HostBuildError, PingError as HostPingError},
     identity::{BadSignature, Error as KeyError},
     machine::AcceptError,
