@@ -230,7 +230,8 @@ fn the_released_program_shares_a_registry_with_this_one() {
     bob.program = released_program();
     let _nodes = [alice.node(""), bob.node("")];
 
-    let key = bob.follow(&alice.publish("tool@1.0.0", ""));
+    // The release has no read keys.
+    let key = bob.follow(&alice.publish("tool@1.0.0", "--public"));
     alice.ok(&format!("admit bob {key}"));
     // Bob has his admission once he has the release that follows it.
     alice.publish("tool@1.1.0", "");
