@@ -2,15 +2,14 @@
 //!
 //! ## Where to begin
 //!
-//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`]. [`build`]
-//! creates an [`Endpoint`], the layer below, which makes connections but does not redial, store or ban peers.
+//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`].
 #![forbid(unsafe_code)]
 
 mod runtime;
 
 pub use runtime::AsyncStdRuntime;
 use septa_driver::{
-    Endpoint, EndpointBuilder, Node, NodeBuilder,
+    Node, NodeBuilder,
     adapter::{self, BuildError},
 };
 
@@ -23,14 +22,6 @@ use septa_driver::{
 /// See [`BuildError`].
 pub async fn start() -> Result<Node, BuildError> {
     adapter::start(AsyncStdRuntime::new()).await
-}
-
-/// Creates an endpoint on async-std's executor.
-///
-/// # Errors
-/// See [`BuildError`].
-pub fn build(builder: EndpointBuilder) -> Result<Endpoint, BuildError> {
-    adapter::build(builder, AsyncStdRuntime::new())
 }
 
 /// Creates a node on async-std's executor and spawns its task. Blocks while it reads the node's storage.

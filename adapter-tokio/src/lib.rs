@@ -2,8 +2,7 @@
 //!
 //! ## Where to begin
 //!
-//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`]. [`build`]
-//! creates an [`Endpoint`], the layer below, which makes connections but does not redial, store or ban peers.
+//! [`start`] creates a [`Node`] with the default settings, and [`start_node`] takes a [`NodeBuilder`].
 #![forbid(unsafe_code)]
 
 mod pipe;
@@ -18,7 +17,7 @@ pub use runtime::TokioRuntime;
 #[cfg(feature = "s3")]
 pub use s3::SnapshotBucket;
 use septa_driver::{
-    Endpoint, EndpointBuilder, Node, NodeBuilder,
+    Node, NodeBuilder,
     adapter::{self, BuildError},
 };
 pub use stream::TokioStream;
@@ -32,14 +31,6 @@ pub use stream::TokioStream;
 /// See [`BuildError`].
 pub async fn start() -> Result<Node, BuildError> {
     adapter::start(TokioRuntime::current()).await
-}
-
-/// Creates an endpoint on the current tokio runtime.
-///
-/// # Errors
-/// See [`BuildError`].
-pub fn build(builder: EndpointBuilder) -> Result<Endpoint, BuildError> {
-    adapter::build(builder, TokioRuntime::current())
 }
 
 /// Creates a node on the current tokio runtime and spawns its task. Blocks while it reads the node's storage.

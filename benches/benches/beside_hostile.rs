@@ -25,7 +25,7 @@ use septa_core::{
     testing::{credentials, identity},
     yamux::raw::{DATA, NONE, PING, RST, SYN, WINDOW_UPDATE, header},
 };
-use septa_driver::{Connection, Endpoint};
+use septa_driver::{Connection, Node, node::IncomingStreams};
 use septa_tokio::TokioRuntime;
 
 const SINK: ProtocolId = ProtocolId::from_static("/bench/sink/1");
@@ -56,13 +56,12 @@ const ATTACKS: [(&str, Attack); 9] = [
 fn main() -> Result<(), Box<dyn Error>> {
     let rounds = if septa_benches::measures() { ROUNDS } else { 1 };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let node = runtime.block_on(async { node(2) })?;
-    let honest = runtime.block_on(async { node_of(1, &[]) })?;
-    let listener = runtime.block_on(node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?))?;
-    let address = listener.local_addr();
+    let node = runtime.block_on(async { new_node(2) })?;
+    let honest = runtime.block_on(async { new_node(1) })?;
+    runtime.spawn(discard(node.accept(SINK)?));
+    let address = runtime.block_on(node.bind("/ip4/127.0.0.1/tcp/0"))?;
     let socket = address.socket_addr().ok_or("a TCP address")?;
-    runtime.spawn(async move { while !matches!(accept(&listener).await, Err(septa_driver::AcceptError::ShutDown)) {} });
-    let connection = runtime.block_on(honest.connect(&address, ExpectedPeer::Exactly(identity(2).peer_id())))?;
+    let connection = runtime.block_on(honest.connect_to(&address))?;
     runtime.block_on(bulk(&connection))?;
     for (name, attack) in ATTACKS {
         let (mut alone, mut beside) = (Vec::new(), Vec::new());
@@ -83,34 +82,22 @@ fn main() -> Result<(), Box<dyn Error>> {
     if let Some(reason) = connection.close_reason() {
         return Err(format!("the honest connection was lost: {reason}").into());
     }
-    runtime.block_on(async {
-        honest.shutdown(Duration::from_secs(1)).await;
-        node.shutdown(Duration::from_secs(1)).await;
-    });
+    runtime.block_on(honest.shutdown_gracefully(Duration::from_secs(1)))?;
     Ok(())
 }
 
-fn node(number: u8) -> Result<Endpoint, Box<dyn Error>> {
-    node_of(number, &[SINK])
+fn new_node(number: u8) -> Result<Node, Box<dyn Error>> {
+    Ok(Node::builder(identity(number)).build(Arc::new(TokioRuntime::current()?))?)
 }
 
-fn node_of(number: u8, protocols: &[ProtocolId]) -> Result<Endpoint, Box<dyn Error>> {
-    let builder = Endpoint::builder(identity(number)).serve(protocols.iter().cloned());
-    Ok(builder.build(Arc::new(TokioRuntime::current()?))?)
-}
-
-async fn accept(listener: &septa_driver::Listener) -> Result<(), septa_driver::AcceptError> {
-    let connection = listener.accept().await?;
-    tokio::spawn(async move {
-        while let Ok(mut stream) = connection.accept_stream().await {
-            tokio::spawn(async move {
-                let mut buffer = vec![0; 64 * 1024];
-                while let Ok(1..) = stream.read(&mut buffer).await {}
-                let _ = stream.close().await;
-            });
-        }
-    });
-    Ok(())
+async fn discard(mut streams: IncomingStreams) {
+    while let Some(mut inbound) = streams.next().await {
+        tokio::spawn(async move {
+            let mut buffer = vec![0; 64 * 1024];
+            while let Ok(1..) = inbound.stream.read(&mut buffer).await {}
+            let _ = inbound.stream.close().await;
+        });
+    }
 }
 
 /// Sends [`BYTES`] on a new stream and waits until the other end has read them all.

@@ -64,7 +64,7 @@ fn shut_down(connections: usize) -> Duration {
         let mut peers = Vec::new();
         for _ in 0..connections {
             let peer = septa_tokio::build_node(builder()).expect("a node");
-            let address = peer.listen(&"/ip4/127.0.0.1/tcp/0".parse().expect("an address")).await.expect("a port");
+            let address = peer.bind("/ip4/127.0.0.1/tcp/0").await.expect("a port");
             peers.push((peer, address));
         }
         peers

@@ -90,7 +90,7 @@ async fn receive(addrs: mpsc::Sender<Vec<(PeerId, Multiaddr)>>, cues: Cues) {
     let nodes: Vec<Node> = (0..PEERS).map(|number| node(100 + number as u8, &runtime)).collect();
     let mut listening = Vec::new();
     for node in &nodes {
-        listening.push((node.peer_id(), node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap()));
+        listening.push((node.peer_id(), node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap()));
     }
     let news: Vec<Channel> = nodes.iter().map(|node| node.channel_with("news", options()).unwrap()).collect();
     let questions = nodes[STUCK].channel("questions").unwrap();

@@ -131,7 +131,7 @@ async fn listeners(runtime: &Arc<TokioRuntime>, addrs: &[Multiaddr]) -> Vec<(Nod
     let mut nodes = Vec::new();
     for (number, addr) in addrs.iter().enumerate() {
         let node = Node::builder(listener_identity(number)).build(runtime.clone()).unwrap();
-        let addr = node.listen(addr).await.unwrap();
+        let addr = node.bind(addr).await.unwrap();
         nodes.push((node, addr));
     }
     nodes

@@ -317,7 +317,9 @@ impl From<RequestError> for Error {
             is_unhandled: error.is_unhandled(),
             is_of_dial: matches!(
                 error,
-                RequestError::Unreachable { .. } | RequestError::CannotConnect { is_in_doubt: false, .. }
+                RequestError::Unreachable { .. }
+                    | RequestError::PeerShuttingDown { .. }
+                    | RequestError::CannotConnect { is_in_doubt: false, .. }
             ),
             is_at_deadline: error.is_at_deadline(),
         };

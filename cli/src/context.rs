@@ -8,12 +8,8 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use septa_core::{
-    Identity, Seed, SwarmKey,
-    connection::{Congestion, DialSecurity},
-    node::Restored,
-};
-use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
+use septa_core::{Identity, Seed, SwarmKey, connection::Congestion, node::Restored};
+use septa_driver::{Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
 use crate::{
@@ -44,13 +40,8 @@ pub(crate) struct Context {
     congestion: Cell<Option<Congestion>>,
     swarm_key: RefCell<Option<SwarmKey>>,
     pub(crate) key_mismatch: KeyMismatch,
-    ends: RefCell<Vec<End>>,
-}
-
-/// A node or endpoint to shut down when the command is done.
-enum End {
-    Node(Node),
-    Endpoint(Endpoint),
+    /// Shut down when the command is done.
+    nodes: RefCell<Vec<Node>>,
 }
 
 impl Context {
@@ -64,11 +55,11 @@ impl Context {
             congestion: Cell::new(None),
             swarm_key: RefCell::default(),
             key_mismatch: KeyMismatch::default(),
-            ends: RefCell::default(),
+            nodes: RefCell::default(),
         })
     }
 
-    /// Chooses the congestion control of the nodes and endpoints that are configured afterwards.
+    /// Chooses the congestion control of the nodes that are configured afterwards.
     pub(crate) fn set_congestion(&self, congestion: Option<Congestion>) {
         self.congestion.set(congestion);
     }
@@ -80,7 +71,7 @@ impl Context {
         Some(congestion)
     }
 
-    /// Chooses the private network of the nodes and endpoints that are configured afterwards.
+    /// Chooses the private network of the nodes that are configured afterwards.
     pub(crate) fn set_swarm_key(&self, key: Option<SwarmKey>) {
         self.swarm_key.replace(key);
     }
@@ -160,45 +151,13 @@ impl Context {
 
     fn register(&self, node: &Node) {
         self.key_mismatch.watch(node);
-        self.ends.borrow_mut().push(End::Node(node.clone()));
+        self.nodes.borrow_mut().push(node.clone());
     }
 
-    /// Creates an endpoint, for connections to peers whose ID is unknown.
-    pub(crate) fn endpoint(
-        &self,
-        identity: Identity,
-        keylog: Option<&Path>,
-        security: DialSecurity,
-    ) -> Result<Endpoint, Failure> {
-        let mut builder = Endpoint::builder(identity).agent_version(AGENT).dial_security(security);
-        if let Some(congestion) = self.congestion() {
-            builder = builder.congestion(congestion);
-        }
-        if let Some(key) = self.swarm_key() {
-            builder = builder.swarm_key(key);
-        }
-        if let Some(file) = keylog {
-            builder = builder.dangerous_key_log(KeyLogFile::open(file)?);
-        }
-        let endpoint = builder
-            .build(self.runtime.clone())
-            .map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
-        self.ends.borrow_mut().push(End::Endpoint(endpoint.clone()));
-        Ok(endpoint)
-    }
-
-    /// Shuts down each node that the command has left running, and closes the connections of each endpoint.
+    /// Shuts down each node that the command has left running.
     pub(crate) async fn end(self) -> Result<(), Failure> {
-        let ends = self.ends.into_inner().into_iter().map(|end| async move {
-            match end {
-                End::Node(node) => shut_down(&node).await,
-                End::Endpoint(endpoint) => {
-                    endpoint.shutdown(SHUTDOWN).await;
-                    Ok(())
-                }
-            }
-        });
-        join_all(ends).await.into_iter().collect()
+        let nodes = self.nodes.into_inner();
+        join_all(nodes.iter().map(shut_down)).await.into_iter().collect()
     }
 }
 

@@ -69,9 +69,9 @@ pub(crate) fn first_port(listeners: &[Multiaddr]) -> Option<u16> {
 
 /// Listens at `socket`, or on another port if that one is taken. `None` if the machine lacks its IP version.
 pub(crate) async fn listen_preferably(node: &Node, transport: Transport, socket: SocketAddr) -> Option<Multiaddr> {
-    match node.listen(&transport.at(socket)).await {
+    match node.bind(transport.at(socket)).await {
         Ok(bound) => Some(bound),
-        Err(_) => node.listen(&transport.at((socket.ip(), 0).into())).await.ok(),
+        Err(_) => node.bind(transport.at((socket.ip(), 0).into())).await.ok(),
     }
 }
 

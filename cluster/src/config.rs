@@ -1,9 +1,9 @@
 //! The settings of an instance.
 
-use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
 
-use septa_core::{Instant, Multiaddr, validation::Checker};
+use septa_core::{Instant, InvalidConfig, Multiaddr, validation::Checker};
 
 use crate::{
     cache, state,
@@ -77,11 +77,13 @@ impl Config {
     /// Returns all values with which the instance would not work.
     pub fn validate(&self) -> Result<(), InvalidConfig> {
         let mut check = Checker::default();
-        check.require(self.seeds.len() <= MAX_SEEDS, format!("`seeds` can have at most {MAX_SEEDS} addresses"));
+        check.require(self.seeds.len() <= MAX_SEEDS, format_args!("seeds can have at most {MAX_SEEDS} addresses"));
         for (name, label) in [("zone", &self.zone), ("version", &self.version)] {
-            check.require(label.len() <= MAX_LABEL_LEN, format!("`{name}` can have at most {MAX_LABEL_LEN} bytes"));
+            check.require(label.len() <= MAX_LABEL_LEN, format_args!("{name} can have at most {MAX_LABEL_LEN} bytes"));
         }
-        check.include(check_meta(&self.meta).err().map(|error| format!("{error}")));
+        if let Err(error) = check_meta(&self.meta) {
+            check.add(&error);
+        }
         let intervals = [
             ("beat_interval", self.beat_interval),
             ("seed_interval", self.seed_interval),
@@ -89,14 +91,14 @@ impl Config {
             ("cache.request_timeout", self.cache.request_timeout),
             ("cache.failover_timeout", self.cache.failover_timeout),
         ];
-        check.nonzero(intervals, |name| format!("`{name}` must not be zero"));
+        check.nonzero(intervals);
         check.require(
             self.loss_timeout >= self.beat_interval.saturating_mul(5),
-            "`loss_timeout` must be at least 5 times `beat_interval`".into(),
+            "loss_timeout must be at least 5 times beat_interval",
         );
-        check.require(self.cache.max_requests > 0, "`cache.max_requests` must not be zero".into());
-        check.require(self.cache.max_bytes >= 64 * 1024, "`cache.max_bytes` must be at least 64 KiB".into());
-        check.finish(InvalidConfig)
+        check.require(self.cache.max_requests > 0, "cache.max_requests must not be zero");
+        check.require(self.cache.max_bytes >= 64 * 1024, "cache.max_bytes must be at least 64 KiB");
+        check.finish()
     }
 
     /// Silence after which a member no longer counts as heard: two missed heartbeats.
@@ -131,25 +133,13 @@ impl Sizing {
     pub(crate) fn validate(self, config: &Config) -> Result<Self, InvalidConfig> {
         let mut check = Checker::default();
         for (name, value, max) in [("max_members", self.max_members, MAX_VIEW), ("owners", self.owners, MAX_OWNERS)] {
-            check.require((1..=max).contains(&value), format!("`{name}` must be between 1 and {max}"));
+            check.require((1..=max).contains(&value), format_args!("{name} must be between 1 and {max}"));
         }
         check.require(
             self.max_members <= MAX_MEMBERS || config.loss_timeout >= config.beat_interval.saturating_mul(10),
-            format!("with `max_members` above {MAX_MEMBERS}, `loss_timeout` must be at least 10 times `beat_interval`"),
+            format_args!("with max_members above {MAX_MEMBERS}, loss_timeout must be at least 10 times beat_interval"),
         );
-        check.finish(InvalidConfig).map(|()| self)
-    }
-}
-
-/// All mistakes in a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidConfig(Checker<String>);
-
-impl InvalidConfig {
-    /// Returns a sentence for each mistake.
-    pub fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
+        check.finish().map(|()| self)
     }
 }
 

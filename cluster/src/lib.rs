@@ -33,7 +33,7 @@ pub use cluster::{
     CacheOptions, Closed, Cluster, ClusterOptions, Decode, Encode, Error, LeaveError, LoadError, Lookup, LookupStep,
     Output, StartError, Tag,
 };
-pub use config::{Config, InvalidConfig, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, MetaTooLarge};
+pub use config::{Config, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, MetaTooLarge};
 pub use instance::{Event, Instance, PROTOCOL, Stats};
 pub use members::{MemberEvent, MemberStats};
 pub use problem::Problem;

@@ -173,6 +173,7 @@ pub use pnet::SwarmKey;
 pub use protocol_id::{InvalidProtocolId, MAX_PROTOCOL_ID_LEN, ProtocolId, ProtocolSet};
 pub use seed::{Seed, SeedStream};
 pub use time::Instant;
+pub use validation::InvalidConfig;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -18,9 +18,8 @@
 //! }
 //! ```
 //!
-//! A [`Node`] dials peers and keeps their connections, admits others, and provides [`Stream`]s. An [`Endpoint`] is the
-//! layer below: it listens and connects over a [`Runtime`], provides [`Connection`]s, and leaves the rest to the
-//! application.
+//! A [`Node`] dials peers and keeps their connections, admits others, and provides [`Stream`]s. It runs on a
+//! [`Runtime`], which an adapter implements.
 //!
 //! The same types serve tokio, other runtimes and the deterministic simulator. Except for the [parts of
 //! adapters](adapter) and the module `mio`, nothing here reads a clock, draws randomness, sleeps or spawns other than through the runtime,
@@ -94,11 +93,7 @@ pub mod websocket;
 
 pub use channel::Channel;
 pub use connection::{Connection, Stream, TypedReceiver, TypedSender, TypedStream, TypedStreamError};
-pub use endpoint::{Endpoint, EndpointBuilder, EndpointStats, Limits, Listener, PROTOCOL_VERSION, expected_peer};
-pub use error::{
-    AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
-    PingError,
-};
+pub use error::{IdentifyError, ListenError, OpenStreamError, PerfError, PingError};
 #[doc(inline)]
 pub use event_loop::EventLoop;
 pub use files::Disk;

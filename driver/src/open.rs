@@ -19,6 +19,7 @@ use crate::{
 /// The opener of a node, which its first call starts. `None` if the node had shut down by then.
 type Started = OnceLock<Option<HandleOwner<Opener>>>;
 
+/// # Opening streams
 impl Node {
     /// Opens a stream for `protocol` to the peer at `address`, and dials it first if it is not connected.
     ///

@@ -12,7 +12,7 @@ thread_local! {
 
 /// A host of the simulator that runs an ordinary program.
 pub trait SimulatedHost {
-    /// Returns the runtime of a node or an endpoint that the program creates.
+    /// Returns the runtime of a node that the program creates.
     fn runtime_for_node(&self) -> Arc<dyn Runtime>;
 
     /// Returns the identity of a node that the program starts without choosing one.

@@ -126,7 +126,7 @@ pub(crate) fn describe_resolver(kind: io::ErrorKind) -> String {
     with_hint(words.to_owned(), resolver_hint(kind))
 }
 
-pub(crate) fn resolver_hint(kind: io::ErrorKind) -> Option<&'static str> {
+fn resolver_hint(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::NotFound => Some("check the spelling"),
         io::ErrorKind::TimedOut => Some("check the network and the name server"),

@@ -63,7 +63,7 @@ fn start(propagates: [bool; 2]) -> (Simulation, [Node; 2]) {
         let builder = if propagates { builder.propagate_traces(Propagator::opentelemetry()) } else { builder };
         let node = builder.build(simulation.host("node")).unwrap();
         let addr = Multiaddr::from_socket_addr((simulation.ip(number.into()), 4001).into());
-        simulation.block_on(node.listen(&addr)).unwrap().unwrap();
+        simulation.block_on(node.bind(&addr)).unwrap().unwrap();
         node
     });
     ENDED.take();

@@ -36,7 +36,7 @@ async fn run() -> Result<(), Failure> {
     let ip: IpAddr = variable("LISTENER_IP")?.parse()?;
     // The dialer is in the network of Redis.
     let ip = if ip.is_unspecified() { redis.local_ip()? } else { ip };
-    let addr = node.listen(&transport.at((ip, 0).into())).await?;
+    let addr = node.bind(&transport.at((ip, 0).into())).await?;
     redis.push(&key, &addr.to_string())?;
     // The suite aborts a test whose listener ends.
     pending().await

@@ -17,8 +17,8 @@ pub use septa_tokio::SnapshotBucket;
 /// Further types that the methods of this module take or return.
 pub mod types {
     pub use septa_cluster::{
-        Closed, Cluster as HostCluster, Config, Error, Instance, InvalidConfig, LeaveError, LoadError, Member,
-        MetaTooLarge, Output, Problem, StartError, Stats, Status, SubscriptionId, TopicError, View,
+        Closed, Cluster as HostCluster, Config, Error, Instance, LeaveError, LoadError, Member, MetaTooLarge, Output,
+        Problem, StartError, Stats, Status, SubscriptionId, TopicError, View,
         cache::{Bucket, Command, Error as CacheError, Outcome, RequestId},
         snapshots::{Flush, NotSaved, StoreCall, StoreReply},
         state::{Error as StateError, State as LocalState, Stats as StateStats},

@@ -5,13 +5,9 @@
 #[cfg(feature = "typed")]
 pub use septa_core::node::book_file::Error as BookFileError;
 pub use septa_core::{
-    InvalidPeerId, InvalidProtocolId,
-    channel::{
-        ChannelError, ConfigError as ChannelConfigError, ConfigErrors as ChannelConfigErrors, handshake::Rejection,
-    },
-    connection::{
-        ConfigError, ConfigErrors, DenyReason, HandshakeError, NoRoom, OpenError as HostOpenError, TransmitError,
-    },
+    InvalidConfig, InvalidPeerId, InvalidProtocolId,
+    channel::{ChannelError, handshake::Rejection},
+    connection::{DenyReason, HandshakeError, NoRoom, OpenError as HostOpenError, TransmitError},
     crypto::OpenFailed,
     group::{InvalidKey as InvalidGroupKey, Refusal as GroupRefusal},
     hints::without_hint,
@@ -19,7 +15,7 @@ pub use septa_core::{
     identity::{BadSignature, Error as KeyError},
     machine::AcceptError,
     multiaddr::Error as MultiaddrError,
-    node::{BansFull, BookError, DialError, InvalidPrefix, InvalidValue, InvalidValues, KeepError, SetBackoffError},
+    node::{BansFull, BookError, DialError, InvalidPrefix, KeepError, SetBackoffError},
     noise::Error as NoiseError,
     peer_record::{Error as PeerRecordError, SealError},
     pnet::InvalidSwarmKey,

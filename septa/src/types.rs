@@ -2,10 +2,7 @@
 
 pub use septa_core::{
     ProtocolSet, SeedStream, SignedPeerRecord,
-    channel::{
-        Config as ChannelConfig, InboxStats, OutboxStats, Pushed, Watermarks,
-        rpc::{ClientStats, ServerStats},
-    },
+    channel::{Config as ChannelConfig, InboxStats, OutboxStats, Pushed, Watermarks},
     connection::{ProtocolStats, Security, Stats as ConnectionStats, StreamId as StreamNumber},
     crypto::{AeadKey, Provider as CryptoProvider, X25519Key},
     identity::Signature,
@@ -20,6 +17,7 @@ pub use septa_core::{
         identify::Received as Identified,
         perf::{Progress as PerfProgress, Report as PerfReport},
     },
+    requests::rpc::{ClientStats, ServerStats},
     trace::TraceContext,
     websocket::{Tls as WebSocketTls, TlsSession as WebSocketTlsSession},
 };

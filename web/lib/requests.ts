@@ -18,15 +18,15 @@ export type RequestHandler = (request: Message, signal: AbortSignal) => Data | P
 const NO_DEADLINE_MS = 2n ** 64n - 1n
 
 export interface RequestOptions {
-  /** Milliseconds to wait for the response. The first dial of a peer does not count. Default: 30,000. */
+  /** Milliseconds to wait for the response, including a dial. Default: 30,000. */
   timeout?: number
   /** Cancels the request, and tells the peer's handler. */
   signal?: AbortSignal
   /**
-   * Whether to wait for a peer that is away. With true, its first dial counts towards the timeout.
+   * Whether to wait for a peer that is away.
    *
    * By default, a kept peer is waited for, and a new one is not. One that has been connected is waited for once, and
-   * with an infinite timeout for 30 s. Until it connects again, later requests then fail with their own dial.
+   * with an infinite timeout for 10 s. Until it connects again, later requests then fail with their own dial.
    */
   waitForReady?: boolean
 }

@@ -2,36 +2,37 @@
 
 use std::{sync::Arc, time::Duration};
 
-use septa_core::{ExpectedPeer, Identity, ProtocolId, connection::Config};
-use septa_driver::{CloseReason, Endpoint, Runtime as _};
+use septa_contract::world::next_connection;
+use septa_core::{Identity, ProtocolId, connection::Config};
+use septa_driver::{CloseReason, Node, Runtime as _};
 use septa_tokio::{TokioRuntime, TokioStream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");
 
-fn node(seed: u8) -> Endpoint {
+fn node(seed: u8) -> Node {
     let identity = Identity::from_ed25519_seed([seed; 32]);
-    septa_tokio::build(Endpoint::builder(identity).serve([ECHO])).unwrap()
+    septa_tokio::build_node(Node::builder(identity)).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_megabyte_goes_there_and_back_over_tcp() {
-    let (alice, bob) = (node(1), node(2));
     for addr in ["/ip4/127.0.0.1/tcp/0", "/ip6/::1/tcp/0"] {
-        let listener = match bob.listen(&addr.parse().unwrap()).await {
-            Ok(listener) => listener,
+        let (alice, bob) = (node(1), node(2));
+        let mut streams = bob.accept(ECHO).unwrap();
+        let addr = match bob.bind(addr).await {
+            Ok(addr) => addr,
             // A machine without IPv6.
             Err(error) if addr.contains("ip6") => return eprintln!("skipped: {error}"),
             Err(error) => panic!("{error}"),
         };
-        let expected = ExpectedPeer::Exactly(bob.peer_id());
-        let near = alice.connect(&listener.local_addr(), expected).await.unwrap();
-        let far = listener.accept().await.unwrap();
+        let (far, near) = tokio::join!(biased; next_connection(&bob), alice.connect_to(&addr));
+        let near = near.unwrap();
         assert!(near.ping().await.unwrap() > Duration::ZERO);
         assert_eq!(far.identify().await.unwrap().info.public_key.as_ref(), Some(alice.public_key()));
 
         let echo = tokio::spawn(async move {
-            let mut stream = TokioStream::from(far.accept_stream().await.unwrap());
+            let mut stream = TokioStream::from(streams.next().await.unwrap().stream);
             let (mut reader, mut writer) = tokio::io::split(&mut stream);
             let count = tokio::io::copy(&mut reader, &mut writer).await.unwrap();
             stream.shutdown().await.unwrap();
@@ -53,10 +54,10 @@ async fn a_megabyte_goes_there_and_back_over_tcp() {
         near.close(7);
         assert_eq!(near.closed().await, CloseReason::Local);
         assert_eq!(echo.await.unwrap(), (1_000_000, CloseReason::Remote { code: 7 }));
+        alice.shutdown_gracefully(Duration::from_secs(5)).await.unwrap();
+        bob.shutdown_gracefully(Duration::from_secs(5)).await.unwrap();
+        assert_eq!((alice.live_tasks(), bob.live_tasks()), (0, 0));
     }
-    alice.shutdown(Duration::from_secs(5)).await;
-    bob.shutdown(Duration::from_secs(5)).await;
-    assert_eq!((alice.stats().live_tasks, bob.stats().live_tasks), (0, 0));
 }
 
 /// A wake-up that gets lost between a handle that flushes and the connection's task shows as an exchange that
@@ -75,15 +76,14 @@ async fn exchanges(streams: u8) {
     Arc::make_mut(&mut config.yamux).keep_alive = None;
     let quiet = |seed| {
         let identity = Identity::from_ed25519_seed([seed; 32]);
-        septa_tokio::build(Endpoint::builder(identity).serve([ECHO]).connection_config(config.clone())).unwrap()
+        septa_tokio::build_node(Node::builder(identity).connection_config(config.clone())).unwrap()
     };
     let (alice, bob) = (quiet(1), quiet(2));
-    let listener = bob.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
-    let near = alice.connect(&listener.local_addr(), ExpectedPeer::Exactly(bob.peer_id())).await.unwrap();
-    let far = listener.accept().await.unwrap();
+    let mut incoming = bob.accept(ECHO).unwrap();
+    let near = alice.connect_to(&bob.bind("/ip4/127.0.0.1/tcp/0").await.unwrap()).await.unwrap();
     tokio::spawn(async move {
-        while let Ok(stream) = far.accept_stream().await {
-            tokio::spawn(exchange(TokioStream::from(stream), false, EXCHANGES));
+        while let Some(inbound) = incoming.next().await {
+            tokio::spawn(exchange(TokioStream::from(inbound.stream), false, EXCHANGES));
         }
     });
     let exchanges: Vec<_> = (0..streams)

@@ -17,7 +17,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 #[tokio::test]
 async fn a_validator_that_blocks_stops_neither_other_topics_nor_the_shutdown() {
     let [alice, bob] = [(); 2].map(|()| build_node(Node::builder(new_identity().unwrap())).unwrap());
-    let address = bob.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let address = bob.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     let (near, far) =
         (Mesh::builder(&alice).bootstrap([address]).build().unwrap(), Mesh::builder(&bob).build().unwrap());
     let ((report, reports), (_release, released)) = (mpsc::channel(), mpsc::channel::<()>());

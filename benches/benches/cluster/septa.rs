@@ -64,7 +64,7 @@ pub(crate) async fn serve(seed: &str) -> Result<(), Failure> {
 
 async fn join(seed: Option<Multiaddr>) -> Result<(Node, Cluster, Multiaddr), Failure> {
     let node = septa_tokio::build_node(Node::builder(Identity::generate(TokioRuntime::current()?.seed())))?;
-    let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
+    let address = node.bind("/ip4/127.0.0.1/tcp/0").await?;
     let cluster =
         Cluster::join(&node, ClusterOptions::new("bench", cluster::Key::from_bytes([7; 32])).seeds(seed)).await?;
     Ok((node, cluster, address))

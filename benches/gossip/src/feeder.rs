@@ -2,7 +2,10 @@
 
 use futures::io;
 use septa_core::{Identity, varint};
-use septa_driver::{Connection, Endpoint, Runtime as _, Stream};
+use septa_driver::{
+    Connection, Node, Runtime as _, Stream,
+    node::{Event, EventFilter, EventKind, IncomingStreams},
+};
 use septa_mesh::gossip::{MESHSUB_1_2, wire::RpcBuilder};
 use septa_race_scenarios::Failure;
 use septa_tokio::TokioRuntime;
@@ -15,7 +18,6 @@ use crate::{
 
 /// A peer of the measured process. It reads and discards all that it is sent.
 pub(crate) struct Feeder {
-    _endpoint: Endpoint,
     connection: Connection,
 }
 
@@ -23,14 +25,14 @@ impl Feeder {
     /// Has the process dial a new peer. In the other direction, Septa's limits for one IP address would apply.
     pub(crate) async fn connect(process: &mut Process) -> Result<Self, Failure> {
         let identity = Identity::generate(TokioRuntime::current()?.seed());
-        let endpoint = septa_tokio::build(Endpoint::builder(identity).serve([MESHSUB_1_2]))?;
-        let listener = endpoint.listen(&LOOPBACK.parse()?).await?;
-        let address = listener.local_addr().with_peer(endpoint.peer_id())?;
-        let accepted = tokio::spawn(timeout(TIMEOUT, async move { listener.accept().await }));
-        process.tell(&format!("dial {address}"))?;
-        let connection = accepted.await???;
-        tokio::spawn(discard(connection.clone()));
-        Ok(Self { _endpoint: endpoint, connection })
+        let node = septa_tokio::build_node(Node::builder(identity))?;
+        tokio::spawn(discard(node.accept(MESHSUB_1_2)?));
+        let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
+        process.tell(&format!("dial {}", node.bind(LOOPBACK).await?))?;
+        let Some(Event::Opened { peer, .. }) = timeout(TIMEOUT, opened.next()).await? else {
+            return Err("the feeder has shut down".into());
+        };
+        Ok(Self { connection: node.connection(&peer).ok_or("the process has disconnected")? })
     }
 
     pub(crate) async fn open(&self) -> Result<Stream, Failure> {
@@ -38,9 +40,9 @@ impl Feeder {
     }
 }
 
-async fn discard(connection: Connection) {
-    while let Ok(stream) = connection.accept_stream().await {
-        tokio::spawn(async { io::copy(stream, &mut io::sink()).await });
+async fn discard(mut streams: IncomingStreams) {
+    while let Some(inbound) = streams.next().await {
+        tokio::spawn(async { io::copy(inbound.stream, &mut io::sink()).await });
     }
 }
 

@@ -24,7 +24,7 @@ impl Implementation for Septa {
         let config = Config { max_connections: 2048, high_watermark: 2000, ..Config::default() };
         let identity = Identity::generate(TokioRuntime::current()?.seed());
         let node = septa_tokio::build_node(Node::builder(identity).config(config))?;
-        let address = node.listen(&LOOPBACK.parse()?).await?.to_string();
+        let address = node.bind(LOOPBACK).await?.to_string();
         if topics == 0 {
             return Ok((Self { node, mesh: None, topics: Vec::new() }, address));
         }

@@ -50,7 +50,7 @@ impl CountingNode {
                 tokio::spawn(count(inbound.stream));
             }
         });
-        let addr = runtime.block_on(node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?))?;
+        let addr = runtime.block_on(node.bind("/ip4/127.0.0.1/tcp/0"))?;
         Ok(Self { node, addr, runtime })
     }
 

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use septa_core::{
-    channel::rpc::MAX_REASON_LEN,
     host,
-    requests::{Event, InboundId, RequestOptions, Requests, RequestsError},
+    requests::{Event, InboundId, RequestOptions, Requests, RequestsError, rpc::MAX_REASON_LEN},
 };
 
 use super::{
@@ -34,8 +33,6 @@ impl Host {
                 .because("a name of requests has 1 to 64 of A-Z, a-z, 0-9, '_' and '-', or begins with '/'"),
             error => ErrorKind::Invalid.because(error),
         })?;
-        // In a page, a timeout begins once a new peer is connected.
-        let requests = requests.for_binding(cfg!(not(target_os = "unknown")));
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 
@@ -67,7 +64,6 @@ impl Host {
 
     /// Works like [`request`](Self::request), but also stores the address, and names the cause of failed dials.
     ///
-    /// It fails with the first dial of a peer that is neither kept nor has been connected.
     pub fn connect_and_request(
         &mut self,
         now: u64,

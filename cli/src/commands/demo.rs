@@ -33,7 +33,7 @@ pub(crate) async fn run(context: &Context, timeout: Duration) -> Result<(), Fail
 async fn show(context: &Context, alice: &Node, bob: &Node) -> Result<(), Failure> {
     let output = context.output;
     tokio::spawn(serve(bob.clone(), bob.accept(ECHO).map_err(|error| works_or(&error))?));
-    let address = bob.listen(&super::loopback()?).await.map_err(|error| works_or(&error))?;
+    let address = bob.bind(super::loopback()?).await.map_err(|error| works_or(&error))?;
     output.note(format_args!("Two nodes in this process, joined by loopback TCP:"));
     output.note(format_args!("  dialer    {}", alice.peer_id()));
     output.note(format_args!("  listener  {}", bob.peer_id()));

@@ -19,7 +19,7 @@ use crate::{
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
 
 /// The hint for a dial over QUIC that has had no response.
-pub(super) const NO_QUIC: &str =
+const NO_QUIC: &str =
     "check that the peer listens on QUIC there and that firewalls let UDP pass, or use its TCP address";
 
 /// The hint for a peer that has denied this node.
@@ -34,6 +34,7 @@ pub(super) fn of_attempts(attempts: &[FailedAttempt], args: &DialArgs) -> Cow<'s
     let reached = attempts.iter().find_map(|attempt| match &attempt.why {
         DialFailure::Closed(reason) => Some(of_close(reason, args)),
         DialFailure::Relay { .. } => Some(RELAYED.into()),
+        DialFailure::TimedOut if args.address.transport() == Some(Transport::Quic) => Some(NO_QUIC.into()),
         _ => None,
     });
     reached.unwrap_or(OTHERWISE.into())

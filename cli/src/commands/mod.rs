@@ -32,13 +32,16 @@ pub(crate) mod transfer;
 use std::{future::Future, path::Path, time::Duration};
 
 use septa_core::{
-    ExpectedPeer, Multiaddr, PeerId,
+    Multiaddr, PeerId,
     connection::{CloseReason, ProtocolError, codes},
     multiaddr::Transport,
     node::{DialFailure, FailedAttempt},
     noise, tls,
 };
-use septa_driver::{ConnectError, Connection, node::ReachError};
+use septa_driver::{
+    Connection, Node,
+    node::{Event, EventFilter, EventKind, ReachError, ShutDown},
+};
 
 use self::remote::Remote;
 use crate::{
@@ -113,47 +116,74 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     }
     let (identity, keylog) = (context.identity(args.identity.as_deref())?, args.keylog.as_deref());
     if !is_dialable(address) {
-        let error = ConnectError::Unsupported { addr: address.clone() };
+        let error = ReachError::Unsupported { addr: address.clone() };
         let hint = address::for_quic(address).unwrap_or(hints::OTHERWISE.into());
         return Err(Failure::new(&error, hint).with_code(error.classify()));
     }
     check_quic(context, keylog, [address])?;
-    if names_peer {
-        let builder = context.node(identity, keylog)?.transport_fallback(FALLBACK);
-        let node = context.build_node(builder.dial_security(args.security.into()))?;
-        if address.is_circuit() {
-            relays::punch_over_quic(&node, 0).await;
-        }
-        let outcome = node.connect_to(address).await.or_else(|error| match &error {
-            ReachError::OnlyLimitedRelay { peer, .. } if traffic == Traffic::Probes => {
-                node.connection(peer).ok_or(error)
-            }
-            _ => Err(error),
-        });
-        outcome.map(|connection| Remote { node: Some(node.clone()), connection }).map_err(|error| {
-            match &error {
-                ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
-                ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
-                ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args)),
-                // A refusal can end the connection before this task has seen it.
-                ReachError::Ended { .. } => Failure::new(&error, "try again, or check its bans and limits"),
-                _ => Failure::new(&error, hints::OTHERWISE),
-            }
-            .with_code(error.classify())
-        })
-    } else {
-        // A node identifies its peers by their IDs, and here the ID is unknown before the handshake.
-        let endpoint = context.endpoint(identity, keylog, args.security.into())?;
-        let outcome = endpoint.connect(address, ExpectedPeer::Any).await;
-        outcome.map(|connection| Remote { node: None, connection }).map_err(|error| {
-            let hint = match &error {
-                ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args),
-                ConnectError::Timeout { .. } if address.transport() == Some(Transport::Quic) => hints::NO_QUIC.into(),
-                _ => hints::OTHERWISE.into(),
-            };
-            Failure::new(&error, hint).with_code(error.classify())
-        })
+
+    let builder = context.node(identity, keylog)?.dial_security(args.security.into());
+    if !names_peer {
+        let node = context.build_node(builder)?;
+        let connection = connect_to_any_peer(&node, args).await?;
+        return Ok(Remote { node, connection });
     }
+
+    let node = context.build_node(builder.transport_fallback(FALLBACK))?;
+    if address.is_circuit() {
+        relays::punch_over_quic(&node, 0).await;
+    }
+    let outcome = node.connect_to(address).await.or_else(|error| match &error {
+        ReachError::OnlyLimitedRelay { peer, .. } if traffic == Traffic::Probes => node.connection(peer).ok_or(error),
+        _ => Err(error),
+    });
+    let connection = outcome.map_err(|error| reach_failure(&node, &error, args))?;
+    Ok(Remote { node, connection })
+}
+
+/// Connects to the first peer that answers at an address without a peer ID.
+async fn connect_to_any_peer(node: &Node, args: &DialArgs) -> Result<Connection, Failure> {
+    let mut closed = node.subscribe(EventFilter::new().kind(EventKind::Closed));
+    let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
+    // The dial tries every IP of a name, and a silent IP must not delay the command.
+    let peer = tokio::select! {
+        biased;
+        Some(Event::Opened { peer, .. }) = opened.next() => peer,
+        dialed = node.dial_addr(&args.address) => {
+            let dialed = dialed.map_err(Failure::bug)?;
+            *dialed.reached.first().ok_or_else(|| address_failure(&dialed.failed, args))?
+        }
+    };
+    if let Some(connection) = node.connection(&peer) {
+        return Ok(connection);
+    }
+
+    // A dialer can consider itself connected before it learns that the peer has refused it.
+    while let Some(event) = closed.next().await {
+        if let Event::Closed { was_open: true, reason, .. } = event {
+            return Err(reach_failure(node, &ReachError::Lost { peer, reason: Box::new(reason) }, args));
+        }
+    }
+    Err(Failure::bug(ShutDown))
+}
+
+fn address_failure(attempts: &[FailedAttempt], args: &DialArgs) -> Failure {
+    let causes: Vec<String> = attempts.iter().map(|attempt| format!("{}: {}", attempt.addr, attempt.why)).collect();
+    let code = attempts.first().map_or(("no_address", false), |attempt| attempt.why.classify());
+    Failure::new(format_args!("cannot connect to {}", causes.join("; ")), hints::of_attempts(attempts, args))
+        .with_code(code)
+}
+
+fn reach_failure(node: &Node, error: &ReachError, args: &DialArgs) -> Failure {
+    let failure = match error {
+        ReachError::Failed { attempts, .. } => dial_failure(error, attempts, args),
+        ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(node, *peer),
+        ReachError::Lost { reason, .. } => Failure::new(error, hints::of_close(reason, args)),
+        // A refusal can end the connection before this task has seen it.
+        ReachError::Ended { .. } => Failure::new(error, "try again, or check its bans and limits"),
+        _ => Failure::new(error, hints::OTHERWISE),
+    };
+    failure.with_code(error.classify())
 }
 
 /// Refuses an address of QUIC together with `--swarm-key` or `--keylog`, which turn that off.

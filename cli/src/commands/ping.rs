@@ -76,7 +76,7 @@ async fn ping_relayed(
             _ = first.closed() => Ok(()),
         }
     };
-    let mut remote = Remote { node: Some(node.clone()), connection: first.clone() };
+    let mut remote = Remote { node: node.clone(), connection: first.clone() };
     try_join(report, ping(&mut remote, pace, args.timeout(), context.output, times)).await.map(drop)
 }
 

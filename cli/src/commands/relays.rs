@@ -55,8 +55,8 @@ impl Relays {
 }
 
 /// Listens on UDP, at `port` if that is free. Without that, a node punches only over TCP.
-pub(super) async fn punch_over_quic(node: &Node, port: u16) -> Option<Multiaddr> {
-    listen_preferably(node, Transport::Quic, (Ipv4Addr::UNSPECIFIED, port).into()).await
+pub(super) async fn punch_over_quic(node: &Node, port: u16) {
+    listen_preferably(node, Transport::Quic, (Ipv4Addr::UNSPECIFIED, port).into()).await;
 }
 
 /// The advice that makes a relay carry the data of `listener`, which is the end with `--relay`.

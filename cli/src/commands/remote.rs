@@ -4,8 +4,7 @@ use septa_core::connection::{CloseReason, codes};
 use septa_driver::{Connection, Node};
 
 pub(super) struct Remote {
-    /// `None` with `--any-peer`, whose endpoint replaces no path.
-    pub(super) node: Option<Node>,
+    pub(super) node: Node,
     /// The connection that was last used.
     pub(super) connection: Connection,
 }
@@ -13,7 +12,7 @@ pub(super) struct Remote {
 impl Remote {
     /// Changes to the node's current connection. Returns false if there is no other.
     pub(super) fn follow(&mut self) -> bool {
-        let current = self.node.as_ref().and_then(|node| node.connection(&self.connection.peer_id()));
+        let current = self.node.connection(&self.connection.peer_id());
         let Some(new) = current.filter(|current| current.id() != self.connection.id()) else { return false };
         self.connection = new;
         true
@@ -33,9 +32,9 @@ impl Remote {
 
     /// Works like [`follow`](Self::follow), but first dials the peer if the path is lost.
     pub(super) async fn reconnect(&mut self) -> bool {
-        if let Some(node) = self.node.as_ref().filter(|_| self.has_lost_path()) {
+        if self.has_lost_path() {
             // A limited relay is an error here, although it carries pings.
-            let _ = node.connect(self.connection.peer_id()).await;
+            let _ = self.node.connect(self.connection.peer_id()).await;
         }
         self.follow()
     }

@@ -77,7 +77,7 @@ async fn a_full_store_is_logged_once_with_its_setting() {
     let folder = Folder::for_sockets("dht-records");
     let mut server = Node::start(&folder, "a", &["--dht", "test", "--dht-records", "2"]);
     let node = septa_tokio::build_node(septa_driver::Node::builder(septa_core::testing::identity(1))).unwrap();
-    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     let dht = septa_driver::dht::Dht::join(&node, "test").unwrap();
     node.connect_to(&server.address.parse().unwrap()).await.unwrap();
     dht.wait_for_peers(1).await.unwrap();

@@ -131,7 +131,7 @@ async fn a_report_has_the_messages_of_a_peer_and_the_cause_of_its_ban() {
     let socket = folder.file("a.sock");
     let [node, other] = [1, 2].map(|it| septa_tokio::build_node(septa_driver::Node::builder(identity(it))).unwrap());
     let _served = node.serve_inspection(&socket).unwrap();
-    other.connect_to(&node.listen(&ANY_PORT[1].parse().unwrap()).await.unwrap()).await.unwrap();
+    other.connect_to(&node.bind(ANY_PORT[1]).await.unwrap()).await.unwrap();
     let [near, far] = [&node, &other].map(|node| node.channel("news").unwrap());
     far.send(node.peer_id(), &b"one"[..]).await.unwrap();
     near.recv().await.unwrap();
@@ -263,7 +263,7 @@ async fn unread_messages_and_a_limit_that_is_near_are_shown() {
     let [node, other] = [1, 2].map(|number| septa_driver::Node::builder(identity(number)).config(config.clone()));
     let ([node, other], socket) = ([node, other].map(|it| septa_tokio::build_node(it).unwrap()), folder.file("a"));
     let _served = node.serve_inspection(&socket).unwrap();
-    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     let (_unread, news) = (node.channel("news").unwrap(), other.channel("news").unwrap());
     other.connect_to(&node.listen_addrs()[0]).await.unwrap();
     for _ in 0..3 {

@@ -127,7 +127,7 @@ async fn no_control_character_of_a_peer_reaches_a_terminal() {
     let evil = septa_tokio::build_node(Node::builder(Identity::generate(seed)).agent_version(EVIL)).expect("a node");
     let protocol = ProtocolId::new("/evil\x1b[2J\u{9b}1m\u{202e}").expect("only newlines are forbidden");
     let _streams = evil.accept(protocol).expect("nothing serves it yet");
-    let address = evil.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.expect("a free port");
+    let address = evil.bind("/ip4/127.0.0.1/tcp/0").await.expect("a free port");
     for json in [false, true] {
         let mut identify = command(&["identify", &address.to_string()]);
         if json {

@@ -2,7 +2,8 @@
 
 use alloc::string::String;
 
-use crate::{InvalidConfig, MetaTooLarge, Problem, TopicError, cache, snapshots::NotSaved, state};
+use crate::{MetaTooLarge, Problem, TopicError, cache, snapshots::NotSaved, state};
+use septa_core::InvalidConfig;
 
 /// The instance has left its cluster, or its node was shut down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -4,7 +4,7 @@ use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
-    Host, Instant, PeerId, Seed,
+    Host, Instant, InvalidConfig, PeerId, Seed,
     group::{self, Gate},
     host::Running,
 };
@@ -15,7 +15,7 @@ use super::{
     refusals::Refusals,
 };
 use crate::{
-    Event, Instance, InvalidConfig, Problem, SubscriptionId,
+    Event, Instance, Problem, SubscriptionId,
     cache::{Outcome, RequestId},
     snapshots::{SnapshotStore, StoreCall},
 };

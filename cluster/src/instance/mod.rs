@@ -21,13 +21,13 @@ use core::{mem, time::Duration};
 
 pub use event::{Event, Stats};
 pub use machine::PROTOCOL;
-use septa_core::{Instant, Multiaddr, PeerId, Seed, node::UndeliveredCause};
+use septa_core::{Instant, InvalidConfig, Multiaddr, PeerId, Seed, node::UndeliveredCause};
 
 use self::causes::Causes;
 use crate::{
     cache::Cache,
     clock::Clock,
-    config::{Config, InvalidConfig, MetaTooLarge, Sizing, check_meta},
+    config::{Config, MetaTooLarge, Sizing, check_meta},
     members::{Change, Members},
     placement::Placement,
     problem::Problem,

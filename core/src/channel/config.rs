@@ -1,6 +1,6 @@
 //! The limits of a channel.
 
-use crate::{heap::replace_default, validation::Checker, yamux::Priority};
+use crate::{InvalidConfig, heap::replace_default, validation::Checker, yamux::Priority};
 
 /// Upper bound of `max_message_len`, in bytes. Both ends hold a whole message in memory, so send longer data on a
 /// stream of its own.
@@ -45,13 +45,13 @@ impl Watermarks {
         self.low_messages = self.low_messages.min(self.high_messages.saturating_sub(1));
     }
 
-    fn check(self, check: &mut Checker<ConfigError>) {
+    fn check(self, check: &mut Checker) {
         let pairs = [
             ("watermarks.low_messages", self.low_messages, "watermarks.high_messages", self.high_messages),
             ("watermarks.low_bytes", self.low_bytes, "watermarks.high_bytes", self.high_bytes),
         ];
         for (low, low_mark, high, high_mark) in pairs {
-            check.require(low_mark < high_mark, ConfigError::LowNotBelowHigh { low, high });
+            check.require(low_mark < high_mark, format_args!("{low} must be less than {high}"));
         }
     }
 }
@@ -113,61 +113,26 @@ impl Default for Config {
 
 impl Config {
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), ConfigErrors> {
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
         let limits = [
             ("max_message_len", self.max_message_len),
             ("max_waiting", self.max_waiting),
             ("max_received_messages", self.max_received_messages),
             ("max_received_bytes", self.max_received_bytes),
         ];
-        ConfigErrors::check(limits, self.max_message_len, self.watermarks)
+        check_limits(limits, self.max_message_len, self.watermarks)
     }
 }
 
-/// An invalid value in the configuration of a channel or of requests.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// A limit is zero, so no message could pass.
-    #[error("{name} must not be zero")]
-    Zero {
-        /// The name of the field.
-        name: &'static str,
-    },
-    /// See [`MAX_MESSAGE_LEN`].
-    #[error("max_message_len must be at most 64 MiB")]
-    MessageTooLong,
-    /// The watermarks have no gap, so every transmitted message would wake a sender.
-    #[error("{low} must be less than {high}")]
-    LowNotBelowHigh {
-        /// The field of the low mark.
-        low: &'static str,
-        /// The field of the high mark.
-        high: &'static str,
-    },
-}
-
-/// All errors in the configuration of a channel or of requests.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ConfigErrors(Checker<ConfigError>);
-
-impl ConfigErrors {
-    /// Iterates over the errors, of which there is at least one.
-    pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
-        self.0.iter()
-    }
-
-    /// Runs the checks that channels and requests share.
-    pub(super) fn check<const N: usize>(
-        limits: [(&'static str, usize); N],
-        max_message_len: usize,
-        watermarks: Watermarks,
-    ) -> Result<(), Self> {
-        let mut check = Checker::default();
-        check.nonzero(limits, |name| ConfigError::Zero { name });
-        check.require(max_message_len <= MAX_MESSAGE_LEN, ConfigError::MessageTooLong);
-        watermarks.check(&mut check);
-        check.finish(Self)
-    }
+/// Runs the checks that channels and requests share.
+pub(crate) fn check_limits<const N: usize>(
+    limits: [(&'static str, usize); N],
+    max_message_len: usize,
+    watermarks: Watermarks,
+) -> Result<(), InvalidConfig> {
+    let mut check = Checker::default();
+    check.nonzero(limits);
+    check.require(max_message_len <= MAX_MESSAGE_LEN, "max_message_len must be at most 64 MiB");
+    watermarks.check(&mut check);
+    check.finish()
 }

@@ -82,7 +82,7 @@ const MAX_SPARE_BLOCKS: usize = 8;
 /// allocation of its own. Every message has at least the byte of its length. An untouched message can therefore be
 /// told from one that was begun.
 #[derive(Debug)]
-pub(super) struct EncodedQueue {
+pub(crate) struct EncodedQueue {
     /// The rest of the first message, if messages after it were dropped. Comes before `blocks`.
     begun: SendQueue,
     blocks: SendQueue,
@@ -100,9 +100,9 @@ pub(super) struct EncodedQueue {
 
 /// A number of messages, and their total length when encoded.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(super) struct Amount {
-    pub(super) messages: usize,
-    pub(super) bytes: usize,
+pub(crate) struct Amount {
+    pub(crate) messages: usize,
+    pub(crate) bytes: usize,
 }
 
 impl Amount {
@@ -113,7 +113,7 @@ impl Amount {
 }
 
 impl EncodedQueue {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             begun: SendQueue::default(),
             blocks: SendQueue::default(),
@@ -128,22 +128,22 @@ impl EncodedQueue {
     }
 
     /// Creates a queue that uses only small blocks if `is_small`.
-    pub(super) fn small_if(is_small: bool) -> Self {
+    pub(crate) fn small_if(is_small: bool) -> Self {
         Self { spares: SpareBlocks::new(0).small_if(is_small), ..Self::new() }
     }
 
-    pub(super) fn is_small(&self) -> bool {
+    pub(crate) fn is_small(&self) -> bool {
         self.spares.is_small()
     }
 
     /// Uses only small blocks from now on.
-    pub(super) fn make_small(&mut self) {
+    pub(crate) fn make_small(&mut self) {
         self.spares = SpareBlocks::new(0).small_if(true);
         self.keeps_spares = false;
     }
 
     /// The most heap that a small queue of this many bytes and messages takes, with a copy of those that were sent.
-    pub(super) fn small_cost(bytes: usize, messages: usize) -> usize {
+    pub(crate) fn small_cost(bytes: usize, messages: usize) -> usize {
         let gathered = if bytes > GATHER_LEN { GATHER_LEN } else { 0 };
         // Half as much again covers the lists of blocks. Each end of each queue can waste a block.
         heap::sum(&[(3, bytes / 2), (4, MIN_BLOCK_LEN), (1, gathered), (messages, size_of::<[usize; 4]>())])
@@ -151,33 +151,33 @@ impl EncodedQueue {
 
     /// Messages in the queue and their bytes. A message that was begun counts in full.
     #[inline]
-    pub(super) fn level(&self) -> Amount {
+    pub(crate) fn level(&self) -> Amount {
         Amount { messages: self.lengths.len(), bytes: self.bytes }
     }
 
     #[inline]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.lengths.is_empty()
     }
 
     /// Whether a part of the first message was handed out.
-    pub(super) fn is_begun(&self) -> bool {
+    pub(crate) fn is_begun(&self) -> bool {
         self.front_sent > 0
     }
 
     /// Bytes of the first message that are left, if a part of it was handed out; otherwise 0.
-    pub(super) fn begun_left(&self) -> usize {
+    pub(crate) fn begun_left(&self) -> usize {
         let length = self.lengths.front().copied().unwrap_or(0);
         if self.is_begun() { length.saturating_sub(self.front_sent) } else { 0 }
     }
 
-    pub(super) fn unsent_bytes(&self) -> usize {
+    pub(crate) fn unsent_bytes(&self) -> usize {
         self.bytes.saturating_sub(self.front_sent)
     }
 
     /// Appends the message that consists of `head` and `payload`.
     #[inline]
-    pub(super) fn push(&mut self, head: &[u8], payload: Payload<'_>) {
+    pub(crate) fn push(&mut self, head: &[u8], payload: Payload<'_>) {
         let len = head.len().saturating_add(payload.as_bytes().len());
         let encoded = if len <= MAX_GATHERED_LEN && self.blocks.len() > GATHER_LEN {
             self.gather(len, head, payload.as_bytes())
@@ -238,26 +238,26 @@ impl EncodedQueue {
     /// Keeps some drained blocks for the next messages, until [`drop_spares`](Self::drop_spares).
     ///
     /// A queue that is filled and drained over and over would make the allocator return its pages each time.
-    pub(super) fn keep_spares(&mut self) {
+    pub(crate) fn keep_spares(&mut self) {
         if !self.is_small() && !mem::replace(&mut self.keeps_spares, true) {
             self.spares = SpareBlocks::new(MAX_SPARE_BLOCKS);
         }
     }
 
     /// Frees the drained blocks of full size, and keeps no more.
-    pub(super) fn drop_spares(&mut self) {
+    pub(crate) fn drop_spares(&mut self) {
         if mem::take(&mut self.keeps_spares) {
             self.spares = SpareBlocks::new(0);
         }
     }
 
     /// Returns the first contiguous bytes of the queue.
-    pub(super) fn peek(&self) -> &[u8] {
+    pub(crate) fn peek(&self) -> &[u8] {
         self.first().front()
     }
 
     /// Returns the same bytes without copying, if they belong to a shared message.
-    pub(super) fn peek_shared(&self) -> Option<Bytes> {
+    pub(crate) fn peek_shared(&self) -> Option<Bytes> {
         self.first().front_shared()
     }
 
@@ -266,7 +266,7 @@ impl EncodedQueue {
     }
 
     /// Removes the first `len` bytes, which were handed out. Returns the messages that are complete now.
-    pub(super) fn transmitted(&mut self, len: usize) -> Amount {
+    pub(crate) fn transmitted(&mut self, len: usize) -> Amount {
         let len = len.min(self.unsent_bytes());
         self.consume(len);
         self.front_sent = self.front_sent.saturating_add(len);
@@ -284,7 +284,7 @@ impl EncodedQueue {
     }
 
     /// Drops the rest of the message that was begun. Returns false if there is none.
-    pub(super) fn drop_begun(&mut self) -> bool {
+    pub(crate) fn drop_begun(&mut self) -> bool {
         if !self.is_begun() {
             return false;
         }
@@ -297,7 +297,7 @@ impl EncodedQueue {
     }
 
     /// Drops the oldest message that was not begun. Returns false if there is none.
-    pub(super) fn drop_oldest(&mut self) -> bool {
+    pub(crate) fn drop_oldest(&mut self) -> bool {
         let is_begun = self.is_begun();
         let Some(length) = self.lengths.remove(usize::from(is_begun)) else { return false };
         self.append_gathered();
@@ -311,14 +311,14 @@ impl EncodedQueue {
     }
 
     /// Drops everything and returns its amount.
-    pub(super) fn clear(&mut self) -> Amount {
+    pub(crate) fn clear(&mut self) -> Amount {
         let dropped = self.level();
         *self = Self::small_if(self.is_small());
         dropped
     }
 
     /// Bytes of memory in use.
-    pub(super) fn memory_used(&self) -> usize {
+    pub(crate) fn memory_used(&self) -> usize {
         let lengths = self.lengths.capacity().saturating_mul(size_of::<usize>());
         let spares = if self.keeps_spares { self.spares.capacity() } else { 0 };
         let buffers = [self.begun.capacity(), self.blocks.capacity(), self.gathered.capacity(), spares];

@@ -10,7 +10,7 @@ use crate::collections::OrdSet;
 /// | open | blocked | open | open |
 /// | blocked | blocked | open | blocked |
 #[derive(Debug)]
-pub(super) struct Gate {
+pub(crate) struct Gate {
     watermarks: Watermarks,
     is_blocked: bool,
     times_blocked: u64,
@@ -18,7 +18,7 @@ pub(super) struct Gate {
 
 /// The decision on a new message.
 #[derive(PartialEq, Eq)]
-pub(super) enum Admission {
+pub(crate) enum Admission {
     Queue,
     Wait,
     Drop,
@@ -27,13 +27,13 @@ pub(super) enum Admission {
 }
 
 impl Gate {
-    pub(super) fn new(watermarks: Watermarks) -> Self {
+    pub(crate) fn new(watermarks: Watermarks) -> Self {
         Self { watermarks, is_blocked: false, times_blocked: 0 }
     }
 
     /// Records the current level of the queue.
     #[inline]
-    pub(super) fn update(&mut self, messages: usize, bytes: usize) {
+    pub(crate) fn update(&mut self, messages: usize, bytes: usize) {
         let Watermarks { low_messages, low_bytes, .. } = self.watermarks;
         if self.is_reached(messages, bytes) {
             self.times_blocked = self.times_blocked.saturating_add(u64::from(!self.is_blocked));
@@ -45,7 +45,7 @@ impl Gate {
 
     /// Decides on a new message for a queue that holds `level`. `is_first` is false if earlier senders wait.
     #[inline]
-    pub(super) fn admit(&self, when_full: WhenFull, level: Amount, is_first: bool) -> Admission {
+    pub(crate) fn admit(&self, when_full: WhenFull, level: Amount, is_first: bool) -> Admission {
         match when_full {
             WhenFull::Wait if self.is_blocked || !is_first => Admission::Wait,
             WhenFull::DropNewest if self.is_reached(level.messages, level.bytes) => Admission::Drop,
@@ -54,7 +54,7 @@ impl Gate {
         }
     }
 
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.is_blocked
     }
 
@@ -64,7 +64,7 @@ impl Gate {
         messages >= self.watermarks.high_messages || bytes >= self.watermarks.high_bytes
     }
 
-    pub(super) fn times_blocked(&self) -> u64 {
+    pub(crate) fn times_blocked(&self) -> u64 {
         self.times_blocked
     }
 }
@@ -78,7 +78,7 @@ pub struct Ticket(u64);
 /// Only the first can proceed. The next is woken when the first has sent or given up, so no sender overtakes another,
 /// and a cancellation loses no wake-up.
 #[derive(Debug)]
-pub(super) struct WaitQueue {
+pub(crate) struct WaitQueue {
     waiting: OrdSet<Ticket>,
     next: u64,
     /// The first sender, once it has been woken.
@@ -88,25 +88,25 @@ pub(super) struct WaitQueue {
 
 /// The maximum number of senders is waiting.
 #[derive(Debug)]
-pub(super) struct TooManyWaiting;
+pub(crate) struct TooManyWaiting;
 
 impl WaitQueue {
-    pub(super) fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self { waiting: OrdSet::new(), next: 0, woken: None, max }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
     /// Whether no sender waits ahead of `ticket`. `None` stands for a new sender.
     #[inline]
-    pub(super) fn is_first(&self, ticket: Option<Ticket>) -> bool {
+    pub(crate) fn is_first(&self, ticket: Option<Ticket>) -> bool {
         self.waiting.is_empty() || self.waiting.first() == ticket.as_ref()
     }
 
     /// Keeps the caller's position, or appends the caller if it has none.
-    pub(super) fn wait(&mut self, ticket: &mut Option<Ticket>) -> Result<(), TooManyWaiting> {
+    pub(crate) fn wait(&mut self, ticket: &mut Option<Ticket>) -> Result<(), TooManyWaiting> {
         if let Some(held) = *ticket
             && self.waiting.contains(&held)
         {
@@ -126,12 +126,12 @@ impl WaitQueue {
     }
 
     /// Removes a sender that has sent or given up.
-    pub(super) fn leave(&mut self, ticket: Ticket) {
+    pub(crate) fn leave(&mut self, ticket: Ticket) {
         self.waiting.remove(&ticket);
     }
 
     /// Returns the first sender, unless it was woken already. Call while the gate is open.
-    pub(super) fn wake_first(&mut self) -> Option<Ticket> {
+    pub(crate) fn wake_first(&mut self) -> Option<Ticket> {
         let first = self.waiting.first().copied();
         if first == self.woken {
             return None;
@@ -141,7 +141,7 @@ impl WaitQueue {
     }
 
     /// Removes and returns the first sender, after the queue was closed.
-    pub(super) fn dismiss_first(&mut self) -> Option<Ticket> {
+    pub(crate) fn dismiss_first(&mut self) -> Option<Ticket> {
         self.waiting.pop_first()
     }
 }

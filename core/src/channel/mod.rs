@@ -1,19 +1,19 @@
-//! Messages between applications: the application handshake, named channels, and requests with responses.
+//! Messages between applications: the application handshake and named channels.
 //!
 //! [`Channel`] is a whole channel, and [`Requests`](crate::requests::Requests) is its like for requests. The rest are
 //! their parts, which do no I/O: bytes go in, bytes and messages come out.
 //!
 //! A channel sends through one [`Outbox`] for each peer. It receives through [`inboxes`], which holds one [`Inbox`] for
-//! each stream. [`rpc`] has requests and responses. In the [`handshake`], two applications accept or reject each other.
+//! each stream. In the [`handshake`], two applications accept or reject each other.
 
 mod body;
 mod broadcast;
 mod capacity;
 mod config;
 mod drops;
-mod encoded_queue;
+pub(crate) mod encoded_queue;
 mod epoch;
-mod gate;
+pub(crate) mod gate;
 pub mod handshake;
 mod inbox;
 pub mod inboxes;
@@ -22,7 +22,6 @@ pub mod message;
 mod name;
 mod outbox;
 mod received_queue;
-pub mod rpc;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transmit;
@@ -30,7 +29,8 @@ pub(crate) mod transmit;
 pub use body::{IntoMessage, MessageBody};
 pub use broadcast::Broadcast;
 pub use capacity::{MAX_STREAMS_PER_PEER, MESSAGE_OVERHEAD, TotalLimits};
-pub use config::{Config, ConfigError, ConfigErrors, MAX_MESSAGE_LEN, Watermarks, WhenFull};
+pub(crate) use config::check_limits;
+pub use config::{Config, MAX_MESSAGE_LEN, Watermarks, WhenFull};
 pub use drops::{DropCounts, DropReason};
 pub use encoded_queue::Payload;
 pub use epoch::Epoch;

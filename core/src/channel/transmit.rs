@@ -4,10 +4,7 @@ use core::task::{Poll, ready};
 
 use bytes::Bytes;
 
-use super::{
-    Outbox,
-    rpc::{Client, answering::RequestStream, exchange::Requester},
-};
+use super::Outbox;
 use crate::{
     machine::{Failure, Transport},
     stream_id::StreamId,
@@ -50,10 +47,11 @@ pub(crate) trait Source {
     }
 }
 
+/// Implements [`Source`] by the methods of the same names.
 macro_rules! sources {
     ($($queue:ty)*) => {
-        $(impl Source for $queue {
-            fn peek_shared(&self) -> Option<Bytes> {
+        $(impl $crate::channel::transmit::Source for $queue {
+            fn peek_shared(&self) -> Option<bytes::Bytes> {
                 <$queue>::peek_shared(self)
             }
 
@@ -68,4 +66,6 @@ macro_rules! sources {
     };
 }
 
-sources! { Outbox Client RequestStream Requester }
+pub(crate) use sources;
+
+sources! { Outbox }

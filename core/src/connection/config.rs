@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::negotiation::BASIC;
-use crate::{ProtocolId, ProtocolSet, channel::handshake, sync::Arc, tls, validation::Checker, yamux};
+use crate::{InvalidConfig, ProtocolId, ProtocolSet, channel::handshake, sync::Arc, tls, validation::Checker, yamux};
 
 /// Longest drain timeout that can be configured. Stops a dead or banned peer from delaying a close.
 ///
@@ -169,7 +169,7 @@ impl Config {
     }
 
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), ConfigErrors> {
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
         let timeouts = [
             ("upgrade_timeout", self.upgrade_timeout),
             ("negotiation_timeout", self.negotiation_timeout),
@@ -180,61 +180,21 @@ impl Config {
             ("own_handshake.timeout", self.own_handshake.as_ref().map_or(Duration::MAX, |own| own.timeout)),
         ];
         let mut check = Checker::default();
-        check.nonzero(timeouts, |name| ConfigError::ZeroTimeout { name });
-        check.require(self.yamux.send_quota >= MIN_SEND_QUOTA, ConfigError::SendQuotaTooSmall);
+        check.nonzero(timeouts);
+        check.require(self.yamux.send_quota >= MIN_SEND_QUOTA, "yamux.send_quota must be at least 1024 bytes");
         if let Some(OwnHandshake { protocol, .. }) = &self.own_handshake {
             let is_free = !BASIC.contains(protocol) && *protocol != handshake::PROTOCOL;
-            check.require(is_free, ConfigError::ProtocolTaken { protocol: protocol.clone() });
+            check.require(
+                is_free,
+                format_args!("own_handshake.protocol cannot be {protocol}, which is reserved; choose another name"),
+            );
         }
-        check.require(self.drain_timeout <= MAX_DRAIN_TIMEOUT, ConfigError::DrainTimeoutTooLong);
-        check.require((1..=tls::MAX_RECORDS_PER_KEY).contains(&self.tls_records_per_key), ConfigError::RecordsPerKey);
-        check.include(self.yamux.validate().map_err(ConfigError::Yamux).err());
-        check.finish(ConfigErrors)
-    }
-}
-
-/// A value of [`Config`] that cannot work.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// A timeout of zero would expire before anything happens.
-    #[error("{name} must be longer than zero")]
-    ZeroTimeout {
-        /// The field of [`Config`].
-        name: &'static str,
-    },
-    /// The connection itself uses the protocol.
-    #[error("own_handshake.protocol cannot be {protocol}, which is reserved; {}", self.advice())]
-    ProtocolTaken {
-        /// The protocol.
-        protocol: ProtocolId,
-    },
-    /// See [`MAX_DRAIN_TIMEOUT`].
-    #[error("drain_timeout must be at most 10 s")]
-    DrainTimeoutTooLong,
-    /// See [`MIN_SEND_QUOTA`].
-    #[error("yamux.send_quota must be at least 1024 bytes")]
-    SendQuotaTooSmall,
-    /// See [`tls::MAX_RECORDS_PER_KEY`].
-    #[error("tls_records_per_key must be between 1 and {}", tls::MAX_RECORDS_PER_KEY)]
-    RecordsPerKey,
-    /// A limit of the stream multiplexer.
-    #[error("yamux: {0}")]
-    Yamux(yamux::ConfigErrors),
-}
-
-crate::error_hints!(ConfigError {
-    Self::ProtocolTaken { .. } => "choose another name",
-});
-
-/// All errors of a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ConfigErrors(Checker<ConfigError>);
-
-impl ConfigErrors {
-    /// Iterates over the errors, of which there is at least one.
-    pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
-        self.0.iter()
+        check.require(self.drain_timeout <= MAX_DRAIN_TIMEOUT, "drain_timeout must be at most 10 s");
+        check.require(
+            (1..=tls::MAX_RECORDS_PER_KEY).contains(&self.tls_records_per_key),
+            format_args!("tls_records_per_key must be between 1 and {}", tls::MAX_RECORDS_PER_KEY),
+        );
+        check.include(self.yamux.validate());
+        check.finish()
     }
 }

@@ -44,10 +44,7 @@ use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, time::Duration};
 
 pub use close::DENIAL_WINDOW;
-pub use config::{
-    Admission, Config, ConfigError, ConfigErrors, DialSecurity, HandshakeMode, MAX_DRAIN_TIMEOUT, MIN_SEND_QUOTA,
-    OwnHandshake,
-};
+pub use config::{Admission, Config, DialSecurity, HandshakeMode, MAX_DRAIN_TIMEOUT, MIN_SEND_QUOTA, OwnHandshake};
 pub use congestion::Congestion;
 pub use delivery::Delivery;
 pub use error::{

@@ -9,10 +9,10 @@ use crate::crypto::{AwsLc as DefaultForNoise, AwsLc as DefaultForTls};
 #[cfg(not(feature = "aws-lc-rs"))]
 use crate::crypto::{NoiseOnly as DefaultForNoise, RustCrypto as DefaultForTls};
 use crate::{
-    Identity, Instant, Multiaddr, ProtocolId, Seed, SwarmKey,
-    connection::{self, ConfigErrors, Congestion},
+    Identity, Instant, InvalidConfig, Multiaddr, ProtocolId, Seed, SwarmKey,
+    connection::{self, Congestion},
     crypto::Provider,
-    node::{self, InvalidValues, Node, Restored, Snapshot, WallTime},
+    node::{self, Node, Restored, Snapshot, WallTime},
     noise::Credentials,
     protocol::identify::MAX_TEXT_LEN,
     sync::Arc,
@@ -44,10 +44,7 @@ pub struct HostBuilder {
 pub enum BuildError {
     /// The settings of the node are invalid.
     #[error(transparent)]
-    Config(#[from] InvalidValues),
-    /// The settings of the connections are invalid.
-    #[error(transparent)]
-    ConnectionConfig(#[from] ConfigErrors),
+    Config(#[from] InvalidConfig),
     /// [`max_heap`](HostBuilder::max_heap) has no room for one connection.
     #[error("max_heap is too small for a connection; raise it to {needed} bytes, and further for each machine")]
     HeapTooSmall {

@@ -45,9 +45,9 @@ pub use streams::MAX_COLLECTED;
 pub use crate::quic::Datagrams;
 pub use crate::stream_id::StreamId;
 use crate::{
-    Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed, ToMultiaddr,
+    Connection, ConnectionId, Instant, InvalidConfig, PeerId, ProtocolSet, Seed, ToMultiaddr,
     collections::{OrdMap, OrdSet},
-    connection::{self, ConfigErrors, Congestion},
+    connection::{self, Congestion},
     node::{AttemptId, KeepError, LoopSockets, Node},
     noise::Credentials,
     protocol::{
@@ -165,7 +165,7 @@ impl Host {
         credentials: Arc<Credentials>,
         now: Instant,
         seed: Seed,
-    ) -> Result<Self, ConfigErrors> {
+    ) -> Result<Self, InvalidConfig> {
         config.validate()?;
         config.protocols = with_services(&config.protocols);
         let mut host = Self::bare(node, config, credentials, now);

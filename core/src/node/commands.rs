@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{
-    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, PeerState, Provenance, Stage, Standing,
+    Backoff, BookError, DialError, DialId, Intent, Node, PeerState, Provenance, Stage, Standing,
     book::AddrAdded,
     dial::race::Priority,
     peers::{
@@ -12,8 +12,8 @@ use super::{
     },
 };
 use crate::{
-    AddressError, ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, ToMultiaddr, link::ConnectionMessage,
-    multiaddr::notation,
+    AddressError, ConnectionId, Instant, InvalidConfig, Multiaddr, PeerId, ProtocolSet, ToMultiaddr,
+    link::ConnectionMessage, multiaddr::notation,
 };
 
 /// The longest backoff that a backlog waits out. By default that is the first, whose jitter spreads a server's clients.
@@ -30,7 +30,7 @@ const MAX_UNPACED_FAILURES: u32 = 4;
 pub enum SetBackoffError {
     /// The delays are invalid.
     #[error("invalid backoff: {0}")]
-    Invalid(#[from] InvalidValues),
+    Invalid(#[from] InvalidConfig),
     /// The peer is not in the book; add it first.
     #[error(transparent)]
     Book(#[from] BookError),
@@ -360,13 +360,22 @@ impl Node {
     pub fn standing(&self, id: &PeerId) -> Standing {
         let is_dialed = self.peers.get(id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
         let salt = u64::from_le_bytes(self.local.as_bytes().last_chunk().copied().unwrap_or_default());
-        Standing { is_dialed, salt, punch_until: self.punch_until(id), ..self.book.standing(id) }
+        let standing = if self.book.contains(id) {
+            self.book.standing(id)
+        } else if self.connection_to(id).is_some() {
+            Standing { has_connected: true, ..Standing::default() }
+        } else {
+            self.departed.standing(id)
+        };
+        let may_be_arriving = !self.connections.pending().is_empty();
+        Standing { is_dialed, may_be_arriving, salt, punch_until: self.punch_until(id), ..standing }
     }
 
     /// Notes that a call has waited for a peer in vain. That holds until the peer next connects.
     #[doc(hidden)]
     pub fn stop_waiting_for(&mut self, id: &PeerId) {
         self.book.give_up(id);
+        self.departed.give_up(id);
     }
 
     /// Aborts dialing a peer.

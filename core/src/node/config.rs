@@ -3,11 +3,9 @@
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use super::{
-    Backoff, BanConfig, BookLimits, InvalidValue, InvalidValues, RateLimits, ScoreConfig,
-    paths::decisions::MIN_PROBE_TIMEOUT,
-};
+use super::{Backoff, BanConfig, BookLimits, RateLimits, ScoreConfig, paths::decisions::MIN_PROBE_TIMEOUT};
 use crate::PeerId;
+use crate::{InvalidConfig, validation::Checker};
 
 /// Limits and delays of a [`Node`](super::Node).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -179,9 +177,9 @@ impl Config {
     ///
     /// # Errors
     /// Returns the values with which the node would not work.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        for (name, value) in [
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.nonzero([
             ("max_connections", self.max_connections),
             ("max_pending_inbound", self.max_pending_inbound),
             ("max_pending_per_prefix", self.max_pending_per_prefix),
@@ -189,20 +187,20 @@ impl Config {
             ("max_dials_per_peer", self.max_dials_per_peer),
             ("max_cooling", self.max_cooling),
             ("max_prefixes", self.max_prefixes),
-        ] {
-            errors.refuse(value == 0, InvalidValue::Zero { name });
-        }
-        errors.refuse(self.max_per_prefix == 0, InvalidValue::Zero { name: "max_per_prefix" });
-        errors.not_zero("dial_timeout", self.dial_timeout);
-        errors.not_zero("settle_timeout", self.settle_timeout);
-        errors.not_zero("cooldown", self.cooldown);
-        errors.not_more("max_inbound", "max_connections", self.max_inbound <= self.max_connections);
-        errors.not_more("high_watermark", "max_connections", self.high_watermark <= self.max_connections);
-        errors.not_more("low_watermark", "high_watermark", self.low_watermark <= self.high_watermark);
-        errors.not_more("2", "max_per_peer", self.max_per_peer >= 2);
+        ]);
+        check.nonzero([("max_per_prefix", self.max_per_prefix)]);
+        check.nonzero([
+            ("dial_timeout", self.dial_timeout),
+            ("settle_timeout", self.settle_timeout),
+            ("cooldown", self.cooldown),
+        ]);
+        check.ordered("max_inbound", "max_connections", self.max_inbound <= self.max_connections);
+        check.ordered("high_watermark", "max_connections", self.high_watermark <= self.max_connections);
+        check.ordered("low_watermark", "high_watermark", self.low_watermark <= self.high_watermark);
+        check.ordered("2", "max_per_peer", self.max_per_peer >= 2);
         // Otherwise a connection would be closed while the deciding peer still waits for a sign of life.
-        errors.not_more("1 s", "settle_timeout", MIN_PROBE_TIMEOUT <= self.settle_timeout);
-        errors.refuse(self.transient_attempts == 0, InvalidValue::Zero { name: "transient_attempts" });
+        check.ordered("1 s", "settle_timeout", MIN_PROBE_TIMEOUT <= self.settle_timeout);
+        check.nonzero([("transient_attempts", self.transient_attempts)]);
         for part in [
             self.backoff.validate(),
             self.book.validate(),
@@ -211,8 +209,8 @@ impl Config {
             self.score.validate(),
             self.bans.validate(),
         ] {
-            errors.merge(part);
+            check.include(part);
         }
-        errors.into_result()
+        check.finish()
     }
 }

@@ -14,7 +14,6 @@ mod config;
 mod connections;
 mod dial;
 mod ids;
-mod invalid_value;
 mod logging;
 mod paths;
 mod peers;
@@ -43,7 +42,6 @@ pub use config::Config;
 pub use connections::endpoints::Endpoints;
 pub use connections::entry::MessageCounts;
 pub(crate) use dial::capabilities::LoopSockets;
-pub use dial::race::Race;
 pub use dial::{
     backoff::Backoff,
     by_address::MAX_ADDR_DIALS,
@@ -51,7 +49,6 @@ pub use dial::{
     outcome::{DialError, DialFailure, Dialed, FailedAttempt},
 };
 pub use ids::{AttemptId, DialId};
-pub use invalid_value::{InvalidValue, InvalidValues};
 pub use paths::{
     circuits::{MAX_PENDING_CIRCUITS, Route},
     path::{Circuit, CircuitLimit, Path},
@@ -85,7 +82,7 @@ pub use store::{
     wall::WallTime,
 };
 
-use crate::{Instant, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
+use crate::{Instant, InvalidConfig, PeerId, ProtocolSet, Seed, SeedStream, heap::Scale, sync::Arc};
 use admission::{census::Census, evicted::Evicted, gate::Gate, idle_search::IdleSearch, listeners::WebSockets};
 use connections::table::Connections;
 use dial::{capabilities::Capabilities, dialer::Dialer, sources::Sources};
@@ -166,6 +163,7 @@ pub struct Node {
     bans: Bans,
     ban_age: BanAge,
     expelled: Expelled,
+    departed: standing::Departed,
     scores: Scores,
     /// Boxed, because most nodes use no relay.
     relaying: Option<Box<Relaying>>,
@@ -197,7 +195,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns the invalid values of `config`.
-    pub fn new(config: Config, local: PeerId, now: Instant, mut seed: Seed) -> Result<Self, InvalidValues> {
+    pub fn new(config: Config, local: PeerId, now: Instant, mut seed: Seed) -> Result<Self, InvalidConfig> {
         config.validate()?;
         Ok(Self {
             local,
@@ -218,6 +216,7 @@ impl Node {
             bans: Bans::new(config.bans),
             ban_age: BanAge::new(now),
             expelled: Expelled::default(),
+            departed: standing::Departed::default(),
             scores: Scores::default(),
             relaying: None,
             sources: None,

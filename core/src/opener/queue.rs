@@ -20,8 +20,7 @@ use crate::{
 
 /// How long a call waits for a peer that is shutting down or is expected back. As long as a typed request does.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
-const DEFAULTS: Defaults =
-    Defaults { needs_known_peer: true, max_wait_if_kept: FOLLOW_TIMEOUT, max_wait: FOLLOW_TIMEOUT };
+const DEFAULTS: Defaults = Defaults { max_wait_if_kept: FOLLOW_TIMEOUT, max_wait: FOLLOW_TIMEOUT };
 
 pub(super) struct Call {
     pub(super) id: OpenId,

@@ -1,7 +1,6 @@
 //! The requests of this end from their start to their result, and what is counted about them.
 
 use alloc::collections::VecDeque;
-use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -12,11 +11,11 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId,
-    channel::rpc::RequestId,
     collections::OrdMap,
     grace::Grace,
     machine::{Deadlines, Served, Waiter},
     metrics::{Histogram, Metrics, Tally},
+    requests::rpc::RequestId,
     stream_id::StreamId,
     trace::Span,
 };
@@ -44,8 +43,6 @@ pub(super) struct Call {
     /// Whether the application has asked for a dial with it.
     pub(super) is_dial_explicit: bool,
     pub(super) waiter: Waiter,
-    /// Its timeout, while that does not run because it awaits the first dial of its peer.
-    pub(super) suspended_timeout: Option<Duration>,
     /// While it is sent: its stream, and its number there if that is multiplexed.
     pub(super) sent: Option<(StreamId, Option<RequestId>)>,
     /// When it was last sent.

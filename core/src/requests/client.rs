@@ -17,16 +17,13 @@ use super::{
 };
 use crate::{
     Instant, PeerId,
-    channel::{
-        Payload,
-        message::TooLong,
-        rpc::{self, ClientStats, PART_LEN, answering::Mode, exchange::Requester},
-    },
+    channel::{Payload, message::TooLong},
     collections::OrdMap,
     connection::{Tracking, codes::stream::NO_ERROR},
     grace::Grace,
     machine::{Deadlines, Io, Obstacle, UniqueQueue, Waiter},
     node::{self, MessageCounts},
+    requests::rpc::{self, ClientStats, PART_LEN, answering::Mode, exchange::Requester},
     stream_id::StreamId,
     time::earlier,
 };
@@ -80,7 +77,6 @@ impl Client {
             body,
             is_dial_explicit,
             waiter: Waiter::default(),
-            suspended_timeout: None,
             sent: None,
             sent_at: now,
             passed_over_at: None,
@@ -255,7 +251,6 @@ impl Client {
         }
         while let Some(peer) = self.due_peers.pop() {
             self.check_current(io, peer);
-            self.resume_timeouts(io, peer);
             let Some(to) = self.peers.get_mut(&peer) else { continue };
             to.pass_over_late(&mut self.calls, io.now);
             if let Some(until) = to.held_until(io, peer) {
@@ -266,7 +261,7 @@ impl Client {
                 Mode::Multiplexed => self.send_multiplexed(io, setup, peer),
                 Mode::Exchange => self.send_exchanges(io, setup, peer),
             };
-            self.wait_or_give_up(io, setup, peer);
+            self.wait_or_give_up(io, peer);
         }
         for _ in 0..self.due_streams.len() {
             if let Some(stream) = self.due_streams.pop() {

@@ -5,11 +5,10 @@ use core::{fmt, time::Duration};
 
 use super::fault::{UNDECODABLE_EXCHANGE, UNDECODABLE_REASON, UNSENDABLE_REASON};
 use crate::{
-    FormatError, PeerId, ProtocolId,
+    FormatError, InvalidConfig, PeerId, ProtocolId,
     channel::{
-        ConfigErrors, InvalidChannelName,
+        InvalidChannelName,
         message::{self, TooLong},
-        rpc,
     },
     connection::{
         ReadError,
@@ -17,6 +16,7 @@ use crate::{
     },
     machine::{AcceptError, Excess},
     node::DialFailure,
+    requests::rpc,
 };
 
 /// The protocol cannot be served.
@@ -28,7 +28,7 @@ pub enum RequestsError {
     Name(#[from] InvalidChannelName),
     /// The options are not valid.
     #[error("invalid request options: {0}")]
-    Config(#[from] ConfigErrors),
+    Config(#[from] InvalidConfig),
     /// The protocol is invalid or already served, or the node was shut down.
     #[error(transparent)]
     Accept(#[from] AcceptError),
@@ -67,8 +67,9 @@ pub enum RequestError {
         /// The protocol.
         protocol: ProtocolId,
     },
-    /// The peer was not connected within the time for which the request has waited. Nothing was sent.
-    #[error("{peer} was not connected in time")]
+    /// The peer has not connected while the request waited, or has no address, or was disconnected by the application.
+    /// Nothing was sent.
+    #[error("{peer} is not connected")]
     NotConnected {
         /// The peer.
         peer: PeerId,
@@ -137,8 +138,7 @@ pub enum RequestError {
         /// The cause, such as a missing field.
         error: FormatError,
     },
-    /// A typed request, or one that was told not to wait, has dialed the peer in vain. So has any request whose dials the
-    /// peer has closed as a full node does. Nothing was sent.
+    /// The request has dialed the peer in vain, or could not dial it. Nothing was sent.
     #[error("{cause}")]
     Unreachable {
         /// The peer.

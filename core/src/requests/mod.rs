@@ -2,7 +2,7 @@
 //!
 //! With [`Requests::named`], all requests to a peer share one stream, on which responses arrive in any order. With
 //! [`Requests::exchanges`], the mode of other libp2p protocols, each request has a stream of its own. The parts of both
-//! are in [`channel::rpc`](crate::channel::rpc).
+//! are in [`rpc`].
 
 mod bounded;
 mod breaker;
@@ -15,6 +15,7 @@ mod fault;
 mod options;
 mod outbound;
 mod peer;
+pub mod rpc;
 mod server;
 mod setup;
 mod sharing;
@@ -33,15 +34,13 @@ pub use server::DROPPED;
 use self::{
     breaker::Breakers,
     client::Client,
+    rpc::{ClientStats, ServerStats, answering::Mode},
     server::Server,
-    setup::{Binding, Setup},
+    setup::Setup,
 };
 use crate::{
     Instant, PeerId, ProtocolId,
-    channel::{
-        ChannelName, IntoMessage, Variant,
-        rpc::{ClientStats, ServerStats, answering::Mode},
-    },
+    channel::{ChannelName, IntoMessage, Variant},
     connection::Priority,
     heap::Scale,
     machine::{AsUnmanaged, Carrier, InboundLimits, Io, Protocol, Runnable, Unmanaged},
@@ -58,8 +57,9 @@ use crate::{
 /// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer or the
 /// loop's only socket is in use. It is sent again if the peer has certainly not handled it, as during a restart.
 ///
-/// A peer that is not kept is waited for only once. After a request has waited in vain, later ones fail with their own
-/// dial until the peer connects again. A request without a deadline waits for such a peer for 10 s.
+/// A kept peer is always waited for, and a new peer never. A peer that has been connected is waited for once: after a
+/// request has waited in vain, later ones fail with their own dial until the peer connects again. A request without a
+/// deadline waits for such a peer for 10 s.
 /// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses otherwise.
 ///
 /// Late and duplicate responses are dropped and counted. An application that only sends requests need not take any:
@@ -211,17 +211,6 @@ impl Requests {
     /// pass, such as a wrong key, ends it either way. Does nothing if the request has ended.
     pub fn set_wait_for_ready(&mut self, id: OutboundId, wait_for_ready: bool) {
         self.client.set_wait_for_ready(id, wait_for_ready);
-    }
-
-    /// Gives these requests the defaults of the language bindings.
-    ///
-    /// Their default timeout is 30 s, and [`connect_and_request`](Self::connect_and_request) fails with the first dial of
-    /// a peer that is neither kept nor has been connected. `times_first_dial` says whether that dial uses up the timeout.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn for_binding(mut self, times_first_dial: bool) -> Self {
-        self.setup.binding = Some(Binding { times_first_dial });
-        self
     }
 
     /// Cancels a request, and tells the peer if it was sent. Does nothing if it has ended.

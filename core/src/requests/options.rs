@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use crate::{
-    channel::rpc::{Config, answering::Limits},
     connection::Priority,
+    requests::rpc::{Config, answering::Limits},
 };
 
 /// Limits and settings of requests.

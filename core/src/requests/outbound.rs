@@ -13,14 +13,7 @@ use super::{
 };
 use crate::{
     PeerId,
-    channel::{
-        message,
-        rpc::{
-            Answer, Client, Outcome, PART_LEN, RequestId,
-            exchange::{self, Requester},
-        },
-        transmit::Source,
-    },
+    channel::{message, transmit::Source},
     collections::OrdMap,
     connection::{
         ReadError, RefuseReason,
@@ -28,6 +21,10 @@ use crate::{
     },
     machine::{Io, Obstacle},
     node::DialFailure,
+    requests::rpc::{
+        Answer, Client, Outcome, PART_LEN, RequestId,
+        exchange::{self, Requester},
+    },
     stream_id::StreamId,
 };
 

@@ -42,10 +42,6 @@ pub(super) struct Peer {
     pub(super) has_shared_stream: bool,
     /// The connection for new streams may have changed since the last turn.
     pub(super) is_changed: bool,
-    /// Whether a waiting request may have a [suspended timeout](Call::suspended_timeout).
-    pub(super) has_suspended_timeouts: bool,
-    /// The number of the latest request for which that was decided.
-    pub(super) last_seen_absent: u64,
     /// The part of its timeout that a request needs in order to be sent. 0 until one has timed out, and with an empty queue.
     min_percent_left: u8,
     /// The limit at which requests have waited then.

@@ -24,19 +24,17 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId,
-    channel::{
-        Payload,
-        rpc::{
-            AnswerError, RequestId, ServerStats, TOO_LONG_REASON,
-            answering::{Limits, Mode, RequestStream, Scheduler, Wake},
-        },
-    },
+    channel::Payload,
     collections::{OrdMap, OrdSet},
     connection::codes::stream::NO_ERROR,
     grace::Grace,
     machine::{Deadlines, Hold, InboundLimits, UniqueQueue},
     metrics::{Metrics, Tally},
     node::UndeliveredCause,
+    requests::rpc::{
+        AnswerError, RequestId, ServerStats, TOO_LONG_REASON,
+        answering::{Limits, Mode, RequestStream, Scheduler, Wake},
+    },
     stream_id::StreamId,
     time::earlier,
     trace::Span,

@@ -3,7 +3,7 @@
 use super::options::RequestOptions;
 use crate::{
     PeerId, ProtocolId,
-    channel::rpc::{Config, answering::Mode},
+    requests::rpc::{Config, answering::Mode},
     trace::Propagator,
 };
 
@@ -32,15 +32,6 @@ pub(super) struct Setup {
     pub(super) sharing: Option<[ProtocolId; 2]>,
     /// The tracer, with the protocol and its version that carries trace contexts.
     pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
-    /// Set if the requests are those of a language binding.
-    pub(super) binding: Option<Binding>,
-}
-
-/// Where the language bindings differ from each other.
-#[derive(Clone, Copy)]
-pub(super) struct Binding {
-    /// Whether the first dial of a peer uses up a request's timeout.
-    pub(super) times_first_dial: bool,
 }
 
 impl Setup {
@@ -58,7 +49,6 @@ impl Setup {
             max_foreign_exchanges: usize::MAX,
             sharing: None,
             tracing: None,
-            binding: None,
         }
     }
 

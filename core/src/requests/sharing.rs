@@ -18,13 +18,11 @@ use super::{
 };
 use crate::{
     Instant, PeerId, ProtocolId,
-    channel::{
-        message,
-        rpc::{PART_LEN, TOO_LONG_REASON, exchange},
-    },
+    channel::message,
     collections::OrdMap,
     connection::codes::stream::NO_ERROR,
     protocol_id::SHARED_PREFIX,
+    requests::rpc::{PART_LEN, TOO_LONG_REASON, exchange},
 };
 
 /// The first byte of a server that takes requests on the stream.

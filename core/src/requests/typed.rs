@@ -9,10 +9,7 @@ use super::{
     InboundId, OutboundId, Request, RequestError, RequestOptions, Requests, RequestsError, RespondError,
     fault::{Fault, UNDECODABLE_REASON, UNSENDABLE_REASON},
 };
-use crate::{
-    Format, FormatError, Instant, PeerId,
-    channel::{message::TooLong, rpc::MAX_REASON_LEN},
-};
+use crate::{Format, FormatError, Instant, PeerId, channel::message::TooLong, requests::rpc::MAX_REASON_LEN};
 
 impl Requests {
     /// Creates requests with the framing and the limits of rust-libp2p's `cbor` and `json` codecs.

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::MemoryPool;
-use crate::{buf::BLOCK_LEN, validation::Checker};
+use crate::{InvalidConfig, buf::BLOCK_LEN, validation::Checker};
 
 /// Credit that every stream starts with in each direction, in bytes (yamux spec, flow control).
 ///
@@ -124,7 +124,7 @@ impl Default for Config {
 
 impl Config {
     /// Checks the limits against each other and reports every error.
-    pub fn validate(&self) -> Result<(), ConfigErrors> {
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
         let limits = [
             ("max_streams", self.max_streams),
             ("accept_backlog", self.accept_backlog),
@@ -138,20 +138,23 @@ impl Config {
             [("max_unaccepted_resets", self.max_unaccepted_resets), ("max_empty_frames", self.max_empty_frames)];
         let keep_alive = self.keep_alive.map_or(Duration::MAX, |pings| pings.interval.min(pings.timeout));
         let mut check = Checker::default();
-        check.nonzero(limits, ConfigError::Zero);
-        check.nonzero(flood_limits, ConfigError::Zero);
-        check.nonzero([("linger_timeout", self.linger_timeout), ("keep_alive", keep_alive)], ConfigError::Zero);
-        check.require(self.max_frame_body <= MAX_FRAME_BODY, ConfigError::FrameBodyTooLong);
-        check.require(self.max_window >= INITIAL_WINDOW, ConfigError::WindowTooSmall);
+        check.nonzero(limits);
+        check.nonzero(flood_limits);
+        check.nonzero([("linger_timeout", self.linger_timeout), ("keep_alive", keep_alive)]);
+        check.require(self.max_frame_body <= MAX_FRAME_BODY, "max_frame_body must not exceed 1 MiB");
+        check.require(self.max_window >= INITIAL_WINDOW, "max_window must be at least 256 KiB");
         let initial_windows_fit = self.guaranteed() <= self.memory_budget;
-        check.require(initial_windows_fit, ConfigError::OverBudget);
+        check.require(
+            initial_windows_fit,
+            "max_streams times the initial window of 256 KiB exceeds memory_budget; raise the budget too",
+        );
         if initial_windows_fit {
-            check.require(window_extra(self.max_window) <= self.max_tuned_extra(), ConfigError::WindowOverBudget);
+            check.require(window_extra(self.max_window) <= self.max_tuned_extra(), "memory_budget has no room for max_window in addition to max_streams times 256 KiB; raise the budget too");
         }
         let pool = self.memory.limits();
-        check.require(pool.hard_cap >= MIN_HARD_CAP, ConfigError::HardCapTooSmall);
-        check.require(pool.window_loans <= pool.hard_cap, ConfigError::LoansOverCap);
-        check.finish(ConfigErrors)
+        check.require(pool.hard_cap >= MIN_HARD_CAP, "the hard cap of the memory pool must be at least 272 KiB");
+        check.require(pool.window_loans <= pool.hard_cap, "the memory pool lends more to windows than its hard cap");
+        check.finish()
     }
 
     /// Returns these settings with room for further streams. The hard cap of the pool still bounds their memory.
@@ -176,45 +179,6 @@ impl Config {
 
 fn window_extra(window: u32) -> usize {
     usize::try_from(window.saturating_sub(INITIAL_WINDOW)).unwrap_or(usize::MAX)
-}
-
-/// All errors of a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ConfigErrors(Checker<ConfigError>);
-
-impl ConfigErrors {
-    /// Iterates over the errors, of which there is at least one.
-    pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
-        self.0.iter()
-    }
-}
-
-/// An error of a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// The named limit is zero, so the session could not work.
-    #[error("{0} must not be zero")]
-    Zero(&'static str),
-    /// Peers close the connection at frames of more than 1 MiB.
-    #[error("max_frame_body must not exceed 1 MiB")]
-    FrameBodyTooLong,
-    /// The initial windows of all streams together exceed the memory budget.
-    #[error("max_streams times the initial window of 256 KiB exceeds memory_budget; raise the budget too")]
-    OverBudget,
-    /// Every stream begins with 256 KiB (yamux spec, flow control).
-    #[error("max_window must be at least 256 KiB")]
-    WindowTooSmall,
-    /// The memory budget has no room for one window of `max_window` in addition to the initial ones.
-    #[error("memory_budget has no room for max_window in addition to max_streams times 256 KiB; raise the budget too")]
-    WindowOverBudget,
-    /// The pool could not hold the initial window of a single stream.
-    #[error("the hard cap of the memory pool must be at least 272 KiB")]
-    HardCapTooSmall,
-    /// Windows could grow to hold more than the cap allows, only for their streams to be reset.
-    #[error("the memory pool lends more to windows than its hard cap")]
-    LoansOverCap,
 }
 
 /// rust-yamux refuses longer bodies.

@@ -33,7 +33,7 @@ mod tests;
 mod transmit;
 
 pub use bulk::MIN_BULK_TRANSMIT;
-pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
+pub use config::{Config, INITIAL_WINDOW, KeepAlive};
 pub(crate) use delivery::{BACKLOG, Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};
 pub use flood::FLOOD_INTERVAL;

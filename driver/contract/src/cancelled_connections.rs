@@ -1,6 +1,4 @@
-//! Futures of endpoints and connections, dropped at every poll.
-
-use std::sync::Arc;
+//! Futures of listeners and connections, dropped at every poll.
 
 use futures_util::future::join;
 use septa_core::connection::{CloseReason, Config, HandshakeMode};
@@ -8,61 +6,50 @@ use septa_core::connection::{CloseReason, Config, HandshakeMode};
 use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
-    world::{ECHO, LONG, OTHER, World, exchange, serve_echo},
+    world::{LONG, OTHER, World, exchange},
 };
 
-/// A cancelled connect closes its connection, and the next one works.
+/// After a cancelled connect, a disconnect leaves nothing, and the next connect works.
 pub async fn connect(ends: &Ends) {
     let world = World::new(ends);
-    let listener = Arc::new(world.listen().await);
-    let addr = listener.local_addr();
-    world.serve(listener);
+    let addr = world.listen().await;
+    world.serve_echo();
     at_every_poll(async |polls| {
-        let connected = polled(polls, world.alice.connect(&addr, world.bobs_id())).await;
-        let is_done = connected.is_some();
-        drop(connected);
-        ends.eventually(|| world.alice.stats().connections == 0 && world.alice.stats().live_tasks == 0).await;
-        exchange(&world.alice.connect(&addr, world.bobs_id()).await.unwrap(), b"next").await;
+        let is_done = polled(polls, world.alice.connect_to(&addr)).await.is_some();
+        world.disconnect(ends).await;
+        exchange(&ends.until_answered(async || world.alice.connect_to(&addr).await).await, b"next").await;
+        world.disconnect(ends).await;
         is_done
     })
     .await;
     world.end().await;
 }
 
-/// A cancelled listen occupies no address; a cancelled accept loses no connection.
+/// A cancelled bind occupies no address that the node does not list.
 pub async fn listen_and_accept(ends: &Ends) {
     let world = World::new(ends);
     at_every_poll(async |polls| {
-        let listening = polled(polls, world.bob.listen(&any_addr())).await;
-        let is_done = listening.is_some();
-        drop(listening);
-        ends.eventually(|| world.bob.listen_addrs().is_empty()).await;
-        is_done
+        let bound = polled(polls, world.bob.bind(any_addr())).await.map(Result::unwrap);
+        assert_eq!(world.bob.listen_addrs(), Vec::from_iter(bound.clone()));
+        if let Some(addr) = &bound {
+            assert!(world.bob.stop_listening(addr));
+        }
+        ends.eventually(|| world.bob.live_tasks() == 1).await;
+        bound.is_some()
     })
     .await;
-    let listener = world.listen().await;
-    at_every_poll(async |polls| {
-        let (early, near) = join(polled(polls, listener.accept()), world.connect(&listener)).await;
-        let is_done = early.is_some();
-        let far = match early {
-            Some(far) => far.unwrap(),
-            None => listener.accept().await.unwrap(),
-        };
-        serve_echo(&ends.listener, far);
-        exchange(&near, b"accepted").await;
-        is_done
-    })
-    .await;
+    let (near, _far) = world.connected().await;
+    world.serve_echo();
+    exchange(&near, b"accepted").await;
     world.end().await;
 }
 
 /// A cancelled wait for the close can be repeated.
 pub async fn close_and_closed(ends: &Ends) {
     let world = World::new(ends);
-    let listener = world.listen().await;
+    let addr = world.listen().await;
     at_every_poll(async |polls| {
-        let (near, far) = join(world.connect(&listener), listener.accept()).await;
-        let far = far.unwrap();
+        let (near, far) = world.connect(&addr).await;
         let (early, ()) = join(polled(polls, far.closed()), async {
             near.ping().await.unwrap();
             near.close(3);
@@ -70,6 +57,7 @@ pub async fn close_and_closed(ends: &Ends) {
         .await;
         assert_eq!(far.closed().await, CloseReason::Remote { code: 3 });
         assert_eq!(near.closed().await, CloseReason::Local);
+        world.disconnect(ends).await;
         early.is_some()
     })
     .await;
@@ -79,8 +67,8 @@ pub async fn close_and_closed(ends: &Ends) {
 /// Cancelled pings and identify queries do not block later ones.
 pub async fn ping_and_identify(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
-    serve_echo(&ends.listener, far);
+    let (near, _far) = world.connected().await;
+    world.serve_echo();
     at_every_poll(async |polls| {
         let pinged = polled(polls, near.ping()).await;
         ends.until_answered(async || near.ping().await).await;
@@ -93,9 +81,12 @@ pub async fn ping_and_identify(ends: &Ends) {
         matches!(identified, Some(Ok(_)))
     })
     .await;
+    let mut other = None;
     at_every_poll(async |polls| {
         let known = near.remote_identify().map_or(0, |known| known.revision());
-        world.bob.serve([ECHO, OTHER].into_iter().take(2 - polls % 2));
+        if other.take().is_none() {
+            other = Some(world.bob.accept(OTHER).unwrap());
+        }
         let identify = ends.until_answered(async || near.identify().await);
         let (early, _) = join(polled(polls, near.remote_identify_after(known)), identify).await;
         assert!(near.remote_identify_after(known).await.unwrap().revision() > known);
@@ -109,14 +100,14 @@ pub async fn ping_and_identify(ends: &Ends) {
 /// A cancelled perf run stops on both ends.
 pub async fn perf(ends: &Ends) {
     let world = World::with(ends, |alice| alice, |bob| bob.serve_perf(1_000_000));
-    let (near, far, _listener) = world.connected().await;
+    let (near, _far) = world.connected().await;
     at_every_poll(async |polls| {
         let measured = polled(polls, near.perf(100_000, 100_000, |_| {})).await;
         matches!(measured, Some(Ok(_)))
     })
     .await;
     ends.until_answered(async || near.perf(100_000, 100_000, |_| {}).await).await;
-    serve_echo(&ends.listener, far);
+    world.serve_echo();
     exchange(&near, b"next").await;
     world.end().await;
 }
@@ -126,10 +117,12 @@ pub async fn handshakes(ends: &Ends) {
     let config = Config { handshake: HandshakeMode::APPLICATION, ..Config::default() };
     let world =
         World::with(ends, |alice| alice.connection_config(config.clone()), |bob| bob.connection_config(config.clone()));
-    let listener = world.listen().await;
+    let addr = world.listen().await;
+    world.serve_echo();
     at_every_poll(async |polls| {
-        let (near, far) = join(world.connect(&listener), listener.accept()).await;
-        let far = far.unwrap();
+        world.alice.keep(&addr).unwrap();
+        let near = world.alice.next_handshake().await.unwrap();
+        let far = world.bob.next_handshake().await.unwrap();
         let mut is_done = true;
         near.handshake_send(b"hello").unwrap();
         let message = match polled(polls, far.handshake_recv()).await {
@@ -153,8 +146,8 @@ pub async fn handshakes(ends: &Ends) {
         let (nears, finalized) = join(nears, far.finalize()).await;
         finalized.unwrap();
         is_done &= nears;
-        serve_echo(&ends.listener, far);
         exchange(&near, b"ready").await;
+        world.disconnect(ends).await;
         is_done
     })
     .await;
@@ -165,12 +158,11 @@ pub async fn handshakes(ends: &Ends) {
 pub async fn shutdown(ends: &Ends) {
     at_every_poll(async |polls| {
         let world = World::new(ends);
-        let (near, far, _listener) = world.connected().await;
-        let (_stream, _inbound) = world.stream(&near, &far).await;
-        let early = polled(polls, world.bob.shutdown(LONG)).await;
+        let (near, _far) = world.connected().await;
+        let early = polled(polls, world.bob.shutdown_gracefully(LONG)).await;
         if polls > 0 {
             assert!(near.closed().await != CloseReason::Local);
-            ends.eventually(|| world.bob.stats().live_tasks == 0).await;
+            ends.eventually(|| world.bob.live_tasks() == 0).await;
         }
         world.end().await;
         early.is_some()

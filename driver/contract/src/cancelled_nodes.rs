@@ -32,7 +32,7 @@ impl Nodes {
         let node = |seed| Node::builder(identity(seed)).config(config.clone()).connection_config(connections.clone());
         let alice = node(1).build(ends.dialer.clone()).unwrap();
         let bob = node(2).build(ends.listener.clone()).unwrap();
-        let addr = bob.listen(&any_addr()).await.unwrap();
+        let addr = bob.bind(&any_addr()).await.unwrap();
         let streams = bob.accept(ECHO).unwrap();
         Self { alice, bob, addr, streams }
     }
@@ -72,7 +72,7 @@ pub async fn listen_connect_and_open(ends: &Ends) {
     let mut nodes = Nodes::new(ends, HandshakeMode::Automatic).await;
     let (addr, peer) = (nodes.addr.clone(), nodes.bob.peer_id());
     at_every_poll(async |polls| {
-        let listening = polled(polls, nodes.bob.listen(&any_addr())).await;
+        let listening = polled(polls, nodes.bob.bind(&any_addr())).await;
         if let Some(addr) = &listening {
             assert!(nodes.bob.stop_listening(addr.as_ref().unwrap()));
         }

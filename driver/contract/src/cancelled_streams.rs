@@ -6,7 +6,7 @@ use futures_util::{AsyncWriteExt, future::join};
 use super::{
     ends::Ends,
     polled::{at_every_poll, polled},
-    world::{ECHO, OTHER, World, echoed, exchange, pattern, read, read_to_end, serve_echo, write_all},
+    world::{ECHO, OTHER, World, echoed, exchange, pattern, read, read_to_end, write_all},
 };
 
 /// More polls than the attempts of one write or read need.
@@ -15,22 +15,22 @@ const MOST_POLLS: usize = 4;
 /// A cancelled open abandons its stream; a cancelled accept loses no stream.
 pub async fn open_and_accept(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
+    let (near, _far) = world.connected().await;
     at_every_poll(async |polls| {
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
-        let (early, written) = join(polled(polls, far.accept_stream()), write_all(&mut stream, b"x")).await;
+        let (early, written) = join(polled(polls, world.accept()), write_all(&mut stream, b"x")).await;
         written.unwrap();
         stream.close().await.unwrap();
         let is_done = early.is_some();
         let mut inbound = match early {
-            Some(inbound) => inbound.unwrap(),
-            None => far.accept_stream().await.unwrap(),
+            Some(inbound) => inbound,
+            None => world.accept().await,
         };
         assert_eq!(read_to_end(&mut inbound).await.unwrap(), b"x");
         is_done
     })
     .await;
-    serve_echo(&ends.listener, far);
+    world.serve_echo();
     for protocols in [&[ECHO][..], &[OTHER, ECHO]] {
         at_every_poll(async |polls| {
             // Exceeds the limit of unanswered streams, so that a leak would block the next one.
@@ -57,10 +57,10 @@ pub async fn open_and_accept(ends: &Ends) {
 /// Cancelled reads and writes neither lose nor repeat bytes.
 pub async fn reads_and_writes(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
+    let (near, _far) = world.connected().await;
     let data = pattern(700_000);
     for polls in 1..=MOST_POLLS {
-        let (mut stream, mut inbound) = world.stream(&near, &far).await;
+        let (mut stream, mut inbound) = world.stream(&near).await;
         let write = async {
             let mut chunk = Bytes::from(data.clone());
             while polled(polls, stream.write_chunk(&mut chunk)).await.is_none() {
@@ -101,10 +101,10 @@ pub async fn reads_and_writes(ends: &Ends) {
 /// A partly sent message affects only its own stream.
 pub async fn messages(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
+    let (near, _far) = world.connected().await;
     let data = pattern(300_000);
     at_every_poll(async |polls| {
-        let (mut stream, mut inbound) = world.stream(&near, &far).await;
+        let (mut stream, mut inbound) = world.stream(&near).await;
         let send = async {
             let sent = polled(polls, stream.send(&data)).await;
             stream.close().await.unwrap();
@@ -123,9 +123,9 @@ pub async fn messages(ends: &Ends) {
 /// Neither flush nor close waits for the peer.
 pub async fn flush_and_close(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
+    let (near, _far) = world.connected().await;
     at_every_poll(async |polls| {
-        let (mut stream, mut inbound) = world.stream(&near, &far).await;
+        let (mut stream, mut inbound) = world.stream(&near).await;
         write_all(&mut stream, b"x").await.unwrap();
         let flushed = polled(polls, stream.flush()).await;
         let closed = polled(polls, stream.close()).await;

@@ -91,7 +91,7 @@ impl World {
         let bob = node(2).build(ends.listener.clone()).unwrap();
         let near = alice.channel_with(NAME, options.clone()).unwrap();
         let far = bob.channel_with(NAME, options).unwrap();
-        let addr = bob.listen(&any_addr()).await.unwrap();
+        let addr = bob.bind(&any_addr()).await.unwrap();
         alice.connect_to(&addr).await.unwrap();
         alice.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();
         Self { alice, bob, near, far }

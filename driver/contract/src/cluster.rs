@@ -55,7 +55,7 @@ struct Service {
 
 async fn service(runtime: &Arc<dyn Runtime>, number: u8, seed: Option<&Service>) -> Service {
     let node = Node::builder(identity(number)).build(runtime.clone()).unwrap();
-    node.listen(&any_addr()).await.unwrap();
+    node.bind(&any_addr()).await.unwrap();
     // A busy machine must not look like a failure.
     let join_timeout = if seed.is_some() { LONG } else { Duration::ZERO };
     let mut config = Config { loss_timeout: LONG, join_timeout, ..Config::default() };

@@ -1,10 +1,10 @@
-//! The choice of an endpoint's security protocol.
+//! The choice of a node's security protocol.
 
 use septa_core::{
     connection::{Config, DialSecurity, Security},
     tls::CipherSuite,
 };
-use septa_driver::{ConfigError, Endpoint};
+use septa_driver::Node;
 
 use super::{
     ends::Ends,
@@ -28,12 +28,13 @@ pub async fn the_dialer_chooses_between_noise_and_tls(ends: &Ends) {
             |alice| alice.dial_security(dial).connection_config(config.clone()),
             |bob| bob.tls(has_tls).connection_config(config.clone()),
         );
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         assert_eq!([near.security(), far.security()], [Some(expected); 2]);
-        world.serve_echo(far);
+        world.serve_echo();
         exchange(&near, &pattern(500_000)).await;
         world.end().await;
     }
-    let contradictory = Endpoint::builder(identity(1)).dial_security(DialSecurity::Tls).tls(false);
-    assert!(contradictory.build(ends.dialer.clone()).unwrap_err().iter().eq([&ConfigError::TlsIsOff]));
+    let contradictory = Node::builder(identity(1)).dial_security(DialSecurity::Tls).tls(false);
+    let error = contradictory.build(ends.dialer.clone()).unwrap_err();
+    assert!(error.to_string().starts_with("dial_security asks for TLS"), "{error}");
 }

@@ -28,7 +28,7 @@ impl Computer {
     async fn new(runtime: &Arc<dyn Runtime>, seed: u8, known: Option<&Self>) -> Self {
         let (node, home) = (Node::builder(identity(seed)).build(runtime.clone()).unwrap(), TempDir::new().unwrap());
         let files = Content::open(&node, home.path().join("store")).await.unwrap();
-        node.listen(&any_addr()).await.unwrap();
+        node.bind(&any_addr()).await.unwrap();
         if let Some(known) = known {
             node.connect_to(&known.node.listen_addrs()[0]).await.unwrap();
         }

@@ -6,11 +6,14 @@ use std::{
 };
 
 use futures_util::future::join;
-use septa_driver::{AcceptError, ConnectError};
+use septa_driver::{
+    Node,
+    node::{Event, EventFilter, EventKind},
+};
 
 use super::{
     ends::Ends,
-    world::{World, exchange, serve_echo},
+    world::{World, clean_up, exchange, identity},
 };
 
 /// Set in the child process, which has a low descriptor limit.
@@ -45,31 +48,26 @@ fn take_all() -> Vec<fs::File> {
 /// Open connections keep working; new ones fail or wait until descriptors are available.
 async fn run_out(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, listener) = world.connected().await;
-    serve_echo(&ends.listener, far);
+    let (near, _far) = world.connected().await;
+    world.serve_echo();
+    let addr = world.bob.listen_addrs().remove(0);
+    let carol = Node::builder(identity(3)).build(ends.dialer.clone()).unwrap();
+    let mut failures = world.bob.subscribe(EventFilter::new().kind(EventKind::Failing));
     let mut files = take_all();
     assert!(!files.is_empty());
     exchange(&near, b"without another descriptor").await;
-    let failed = world.alice.connect(&listener.local_addr(), world.bobs_id()).await.unwrap_err();
-    assert_matches!(failed, ConnectError::Io { .. }, "{failed}");
+    let failed = carol.connect_to(&addr).await.unwrap_err();
+    assert!(failed.to_string().contains("open files"), "{failed}");
 
     // One for the dialer, none for the listener.
     drop(files.pop());
-    let accepting = async {
-        let failed = listener.accept().await.unwrap_err();
-        assert_matches!(failed, AcceptError::Io { .. }, "{failed}");
+    let freeing = async {
+        assert_matches!(failures.next().await, Some(Event::Failing { cause, .. }) if cause.contains("open files"));
         exchange(&near, b"while another one waits").await;
         drop(files);
-        loop {
-            match listener.accept().await {
-                Ok(far) => break far,
-                Err(AcceptError::Io { .. }) => {}
-                Err(error) => panic!("{error}"),
-            }
-        }
     };
-    let (late, far) = join(world.connect(&listener), accepting).await;
-    serve_echo(&ends.listener, far);
-    exchange(&late, b"at last").await;
+    let (late, ()) = join(carol.connect_to(&addr), freeing).await;
+    exchange(&late.unwrap(), b"at last").await;
+    clean_up(&carol).await;
     world.end().await;
 }

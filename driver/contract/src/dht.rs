@@ -25,7 +25,7 @@ use super::{
 async fn member(runtime: &Arc<dyn Runtime>, seed: u8, mode: Mode, known: Option<&Node>) -> (Node, Dht) {
     let node = Node::builder(identity(seed)).build(runtime.clone()).unwrap();
     let dht = Dht::with_config(&node, Config { mode, max_queries: 2, ..Config::new("test").unwrap() }).unwrap();
-    node.listen(&any_addr()).await.unwrap();
+    node.bind(&any_addr()).await.unwrap();
 
     if let Some(known) = known {
         node.connect_to(&known.listen_addrs()[0]).await.unwrap();
@@ -85,7 +85,7 @@ pub async fn a_panic_of_a_validator_refuses_only_its_value(ends: &Ends) {
     let validator = Validator::new(|_, value| value[1] > 0).selector(|_, first, second| first[2].cmp(&second[2]));
     let bob = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
     let _server = Dht::with_values(&bob, Config::new("test").unwrap(), Values::default().fallback(validator)).unwrap();
-    bob.listen(&any_addr()).await.unwrap();
+    bob.bind(&any_addr()).await.unwrap();
     let (alice, dht) = member(&ends.dialer, 2, Mode::Client, Some(&bob)).await;
 
     let refused = Err(Error::ValueRefused);
@@ -115,7 +115,7 @@ pub async fn a_task_of_the_application_can_be_the_store(ends: &Ends) {
     let (sender, calls) = mpsc::channel();
     let bob = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
     let server = Dht::with_values(&bob, Config::new("test").unwrap(), Values::any().store(Forward(sender))).unwrap();
-    bob.listen(&any_addr()).await.unwrap();
+    bob.bind(&any_addr()).await.unwrap();
     let (alice, dht) = member(&ends.dialer, 2, Mode::Client, Some(&bob)).await;
 
     let store = async move {

@@ -14,7 +14,6 @@ use septa_core::{
     noise::{KeyLog, TransportKeys},
 };
 use septa_driver::{
-    ConnectError,
     node::{Node, NodeLimits},
     storage::{Loaded, Storage, StorageError},
 };
@@ -22,7 +21,7 @@ use septa_driver::{
 use super::{
     ends::Ends,
     spawned::spawn,
-    world::{LONG, World, exchange, identity, read, serve_echo},
+    world::{LONG, World, exchange, identity, read},
 };
 
 /// Panics when it is called for the first time.
@@ -59,19 +58,15 @@ pub async fn a_key_log_that_panics_costs_its_connection_alone(ends: &Ends) {
             |alice| if dials { alice.dangerous_key_log(alices) } else { alice },
             |bob| if dials { bob } else { bob.dangerous_key_log(bobs) },
         );
-        let listener = Arc::new(world.listen().await);
-        let addr = listener.local_addr();
-        world.serve(listener);
-        let lost = match world.alice.connect(&addr, world.bobs_id()).await {
-            Err(error) => matches!(error, ConnectError::Upgrade { .. }),
-            // This end was open before the other one was lost.
-            Ok(connection) => {
-                connection.closed().await;
-                !dials
-            }
-        };
-        assert!(lost);
-        exchange(&world.alice.connect(&addr, world.bobs_id()).await.unwrap(), b"next").await;
+        let addr = world.listen().await;
+        world.serve_echo();
+        // The dialer's end can open before the listener's is lost.
+        if let Ok(connection) = world.alice.connect_to(&addr).await {
+            connection.closed().await;
+            assert!(!dials);
+        }
+        world.disconnect(ends).await;
+        exchange(&world.alice.connect_to(&addr).await.unwrap(), b"next").await;
         world.end_after_panics(u64::from(dials), u64::from(!dials)).await;
     }
 }
@@ -92,8 +87,8 @@ pub async fn a_storage_that_panics_costs_a_store_alone(ends: &Ends) {
 /// A panic resets the streams that it drops. The connection survives, even a panic in its own callback.
 pub async fn a_task_of_the_application_that_panics_costs_its_streams_alone(ends: &Ends) {
     let world = World::with(ends, |alice| alice, |bob| bob.serve_perf(1_000_000));
-    let (near, far, _listener) = world.connected().await;
-    let (stream, mut inbound) = world.stream(&near, &far).await;
+    let (near, _far) = world.connected().await;
+    let (stream, mut inbound) = world.stream(&near).await;
     let panicking = spawn(&*ends.dialer, "panicking", async move {
         let _stream = stream;
         panic!("on purpose");
@@ -107,7 +102,7 @@ pub async fn a_task_of_the_application_that_panics_costs_its_streams_alone(ends:
         measured.perf(100_000, 100_000, |_| panic!("on purpose")).await.is_ok()
     });
     assert_eq!(panicking.await, None);
-    serve_echo(&ends.listener, far);
+    world.serve_echo();
     exchange(&near, b"next").await;
     world.end().await;
 }

@@ -32,7 +32,7 @@ impl Workplace {
     /// Starts a node. The one with seed 1 is the owner of the registry.
     pub async fn new(runtime: &Arc<dyn Runtime>, seed: u8, set: impl FnOnce(ContentBuilder) -> ContentBuilder) -> Self {
         let (home, node) = (TempDir::new().unwrap(), Node::builder(identity(seed)).build(runtime.clone()).unwrap());
-        node.listen(&any_addr()).await.unwrap();
+        node.bind(&any_addr()).await.unwrap();
         Self { files: set(Content::builder(&node).store(home.path().join("store"))).open().await.unwrap(), node, home }
     }
 

@@ -44,7 +44,7 @@ impl World {
         let alice = builder(1).build(ends.dialer.clone()).unwrap();
         let bob = builder(2).build(ends.listener.clone()).unwrap();
         let (near, far) = (open(&alice), open(&bob));
-        let addr = bob.listen(&any_addr()).await.unwrap();
+        let addr = bob.bind(&any_addr()).await.unwrap();
         alice.connect_to(&addr).await.unwrap();
         Self { alice, bob, near, far }
     }
@@ -129,7 +129,7 @@ pub async fn close_wakes_who_asks_and_who_answers(ends: &Ends) {
 pub async fn a_broadcast_has_a_result_for_each(ends: &Ends) {
     for world in World::both(ends).await {
         let carol = builder(3).build(ends.listener.clone()).unwrap();
-        let addr = carol.listen(&any_addr()).await.unwrap();
+        let addr = carol.bind(&any_addr()).await.unwrap();
         world.alice.connect_to(&addr).await.unwrap();
         let (bob, carol_id) = (world.bob.peer_id(), carol.peer_id());
         let body = Bytes::from(pattern(5000));

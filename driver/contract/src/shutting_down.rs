@@ -3,12 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join5};
-use septa_core::{
-    ExpectedPeer, Identity,
-    connection::{CloseReason, codes},
-};
+use septa_core::Identity;
 use septa_driver::{
-    AcceptError, ConnectError, ListenError,
+    ListenError,
     node::{self, EventFilter, Intent, Node},
 };
 
@@ -17,27 +14,25 @@ use super::{
     world::{ECHO, LONG, MOMENT, OTHER, World, identity, write_all},
 };
 
-const SHUTDOWN: u32 = codes::connection::SHUTDOWN;
-
 /// A shutdown wakes all callers, notifies the peers and leaves no task.
 pub async fn a_shutdown_ends_everything(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, listener) = world.connected().await;
-    let (mut stream, mut inbound) = world.stream(&near, &far).await;
-    let (accepted, opened, closed, read, ()) =
-        join5(listener.accept(), far.accept_stream(), near.closed(), inbound.read_chunk(), world.bob.shutdown(LONG))
-            .await;
-    assert_eq!(accepted.unwrap_err(), AcceptError::ShutDown);
-    assert!(opened.is_err() && read.is_err());
-    assert_eq!(closed, CloseReason::Remote { code: SHUTDOWN });
+    let (near, far) = world.connected().await;
+    let addr = world.bob.listen_addrs().remove(0);
+    let (mut stream, mut inbound) = world.stream(&near).await;
+    let mut streams = world.take_streams();
+    let shutdown = world.bob.shutdown_gracefully(MOMENT);
+    let (accepted, opened, _closed, read, outcome) =
+        join5(streams.next(), far.accept_stream(), near.closed(), inbound.read_chunk(), shutdown).await;
+    assert!(accepted.is_none() && opened.is_err() && read.is_err());
+    assert!(outcome.is_err(), "the stream was still open");
     assert!(stream.read_chunk().await.is_err());
-    let stats = world.bob.stats();
-    assert_eq!((stats.live_tasks, stats.connections), (0, 0));
+    assert_eq!((world.bob.live_tasks(), world.bob.stats().connections), (0, 0));
     assert!(world.bob.listen_addrs().is_empty());
-    assert_eq!(world.bob.listen(&any_addr()).await.unwrap_err(), ListenError::ShutDown);
-    assert_eq!(world.bob.connect(&listener.local_addr(), ExpectedPeer::Any).await.unwrap_err(), ConnectError::ShutDown);
+    assert_eq!(world.bob.bind(any_addr()).await.unwrap_err(), ListenError::ShutDown);
+    assert_eq!(world.bob.dial_addr(&addr).await.unwrap_err(), node::ShutDown);
     // Again, and by several at once.
-    join(world.bob.shutdown(LONG), world.bob.shutdown(Duration::ZERO)).await;
+    let _losses = join(world.bob.shutdown_gracefully(LONG), world.bob.shutdown_gracefully(Duration::ZERO)).await;
     world.end().await;
 }
 
@@ -45,7 +40,7 @@ pub async fn a_shutdown_ends_everything(ends: &Ends) {
 pub async fn a_node_ends_with_all_its_tasks(ends: &Ends) {
     let alice = Node::builder(identity(1)).build(ends.dialer.clone()).unwrap();
     let bob = Node::builder(identity(2)).build(ends.listener.clone()).unwrap();
-    let addr = bob.listen(&any_addr()).await.unwrap();
+    let addr = bob.bind(&any_addr()).await.unwrap();
     let mut streams = bob.accept(ECHO).unwrap();
     let mut events = bob.subscribe(EventFilter::new());
     let peer = bob.peer_id();
@@ -74,21 +69,18 @@ pub async fn a_node_ends_with_all_its_tasks(ends: &Ends) {
     }
 }
 
-/// An address is free as soon as a node or an endpoint has stopped listening on it.
+/// An address is free as soon as a node has stopped listening on it.
 pub async fn an_address_is_free_when_listening_has_stopped(ends: &Ends) {
     let node = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
-    let mut addr = node.listen(&any_addr()).await.unwrap();
+    let mut addr = node.bind(&any_addr()).await.unwrap();
     for _ in 0..20 {
         assert!(node.stop_listening(&addr));
-        addr = node.listen(&addr).await.expect("the address is free");
+        addr = node.bind(&addr).await.expect("the address is free");
     }
     // A node that was dropped leaves nothing behind.
     drop(node.clone().shutdown_on_drop());
     let world = World::new(ends);
-    let addr = addr.without_peer().unwrap();
-    for _ in 0..20 {
-        drop(world.bob.listen(&addr).await.expect("the address is free"));
-    }
+    world.bob.bind(addr.without_peer().unwrap()).await.expect("the address is free");
     node.shutdown_gracefully(LONG).await.unwrap();
     assert_eq!(node.live_tasks(), 0);
     world.end().await;

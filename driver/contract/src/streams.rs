@@ -11,8 +11,8 @@ use super::{
 /// Chunks written without copying and whole messages both arrive.
 pub async fn chunks_and_messages_arrive(ends: &Ends) {
     let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
-    let (mut stream, mut inbound) = world.stream(&near, &far).await;
+    let (near, _far) = world.connected().await;
+    let (mut stream, mut inbound) = world.stream(&near).await;
     let data = pattern(200_000);
     let write = async {
         let mut chunk = Bytes::from(data.clone());
@@ -33,7 +33,7 @@ pub async fn chunks_and_messages_arrive(ends: &Ends) {
     let ((), received) = join(write, read).await;
     assert!(received == data.repeat(3));
     // In turns: each answer needs the message before it to have left by itself.
-    let (mut stream, mut inbound) = world.stream(&near, &far).await;
+    let (mut stream, mut inbound) = world.stream(&near).await;
     for turn in 0..100u8 {
         let mut byte = [0];
         stream.send(&[turn]).await.unwrap();

@@ -106,7 +106,7 @@ struct Member {
 
 async fn member(runtime: &Arc<dyn Runtime>, seed: u8, known: Vec<Multiaddr>) -> Member {
     let node = Node::builder(identity(seed)).build(runtime.clone()).unwrap();
-    node.listen(&any_addr()).await.unwrap();
+    node.bind(&any_addr()).await.unwrap();
     // Printing a backtrace can take seconds.
     let config = gossip::Config { validation_timeout: LONG, ..gossip::Config::default() };
     let mesh = Mesh::builder(&node).gossip(config).bootstrap(known).build().unwrap();

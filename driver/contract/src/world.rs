@@ -1,18 +1,23 @@
-//! Two endpoints on two runtimes: the fixture of this suite and of the driver's own tests.
+//! Two nodes on two runtimes: the fixture of this suite and of the driver's own tests.
 
 use std::{io, sync::Arc, time::Duration};
 
-use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId, Seed};
+use futures_util::{AsyncReadExt, AsyncWriteExt, future::join, lock::Mutex};
+use septa_core::{
+    Identity, Multiaddr, ProtocolId, Seed,
+    node::{Config, Rate, RateLimits},
+};
 use septa_driver::{
-    AcceptError, Connection, Endpoint, EndpointBuilder, Listener, Stream, node::Node, runtime::Runtime,
+    Connection, Node, NodeBuilder, Stream,
+    node::{Event, EventFilter, EventKind, IncomingStreams},
+    runtime::Runtime,
 };
 
 use super::ends::{Ends, any_addr};
 
-/// The protocol that both endpoints serve.
+/// The protocol that bob serves.
 pub const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");
-/// A protocol that neither endpoint serves.
+/// A protocol that neither node serves.
 pub const OTHER: ProtocolId = ProtocolId::from_static("/test/other/1");
 
 /// Enough time for a graceful shutdown.
@@ -20,13 +25,15 @@ pub(super) const LONG: Duration = Duration::from_secs(60);
 /// A timeout or a deadline that is reached quickly.
 pub(super) const MOMENT: Duration = Duration::from_millis(20);
 
-/// Two endpoints that serve [`ECHO`].
+/// Two nodes, of which the second serves [`ECHO`].
 pub struct World {
-    /// The endpoint that dials.
-    pub alice: Endpoint,
-    /// The endpoint that listens.
-    pub bob: Endpoint,
+    /// The node that dials.
+    pub alice: Node,
+    /// The node that listens.
+    pub bob: Node,
     bob_addr: Multiaddr,
+    /// Bob's streams of [`ECHO`], until a test takes them.
+    streams: Mutex<Option<IncomingStreams>>,
 }
 
 impl World {
@@ -36,22 +43,23 @@ impl World {
 
     pub(super) fn with(
         ends: &Ends,
-        alice: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
-        bob: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
+        alice: impl FnOnce(NodeBuilder) -> NodeBuilder,
+        bob: impl FnOnce(NodeBuilder) -> NodeBuilder,
     ) -> Self {
         Self::on([ends.dialer.clone(), ends.listener.clone()], any_addr(), alice, bob)
     }
 
-    /// Creates each endpoint on its runtime, after its closure has adjusted the configuration.
+    /// Creates each node on its runtime, after its closure has adjusted the configuration.
     pub fn on(
         [dialer, listener]: [Arc<dyn Runtime>; 2],
         bob_addr: Multiaddr,
-        alice: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
-        bob: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
+        alice: impl FnOnce(NodeBuilder) -> NodeBuilder,
+        bob: impl FnOnce(NodeBuilder) -> NodeBuilder,
     ) -> Self {
         let alice = alice(builder(1)).build(dialer).unwrap();
         let bob = bob(builder(2)).build(listener).unwrap();
-        Self { alice, bob, bob_addr }
+        let streams = Mutex::new(Some(bob.accept(ECHO).unwrap()));
+        Self { alice, bob, bob_addr, streams }
     }
 
     /// Returns the address that bob is told to listen on.
@@ -59,74 +67,90 @@ impl World {
         self.bob_addr.clone()
     }
 
-    /// Starts a listener of bob.
-    pub async fn listen(&self) -> Listener {
-        self.bob.listen(&self.bob_addr).await.unwrap()
+    /// Starts a listener of bob, and returns its address with his peer ID.
+    pub async fn listen(&self) -> Multiaddr {
+        self.bob.bind(&self.bob_addr).await.unwrap()
     }
 
-    pub(super) async fn connect(&self, listener: &Listener) -> Connection {
-        self.alice.connect(&listener.local_addr(), self.bobs_id()).await.unwrap()
+    /// Connects alice to bob, who starts to listen. Returns her end and his end, once each has identified the other.
+    pub async fn connected(&self) -> (Connection, Connection) {
+        let (near, far) = self.connect(&self.listen().await).await;
+        let (of_bob, of_alice) = join(near.remote_identify_after(0), far.remote_identify_after(0)).await;
+        of_bob.and(of_alice).unwrap();
+        (near, far)
     }
 
-    pub(super) fn bobs_id(&self) -> ExpectedPeer {
-        ExpectedPeer::Exactly(self.bob.peer_id())
+    /// Connects alice to bob at `addr`. Returns her end and his end.
+    pub async fn connect(&self, addr: &Multiaddr) -> (Connection, Connection) {
+        let (far, near) = join(next_connection(&self.bob), self.alice.connect_to(addr)).await;
+        (near.unwrap(), far)
     }
 
-    /// Connects alice to bob. Returns her end, his end and his listener.
-    pub async fn connected(&self) -> (Connection, Connection, Listener) {
-        let listener = self.listen().await;
-        let (near, far) = join(self.connect(&listener), listener.accept()).await;
-        (near, far.unwrap(), listener)
+    /// Waits for the next stream of [`ECHO`] that a peer opens to bob.
+    pub async fn accept(&self) -> Stream {
+        self.streams.lock().await.as_mut().unwrap().next().await.unwrap().stream
+    }
+
+    /// Takes bob's streams of [`ECHO`]. He stops serving the protocol when they are dropped.
+    pub fn take_streams(&self) -> IncomingStreams {
+        self.streams.try_lock().unwrap().take().unwrap()
     }
 
     /// Opens a stream from alice to bob, passes one byte and returns both ends.
-    pub(super) async fn stream(&self, near: &Connection, far: &Connection) -> (Stream, Stream) {
+    pub(super) async fn stream(&self, near: &Connection) -> (Stream, Stream) {
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         write_all(&mut stream, b"!").await.unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = self.accept().await;
         inbound.read_exact(&mut [0]).await.unwrap();
         (stream, inbound)
     }
 
-    /// Echoes on every connection of `listener`, until it is shut down.
-    pub(super) fn serve(&self, listener: Arc<Listener>) {
+    /// Lets bob echo every further stream.
+    pub fn serve_echo(&self) {
+        let mut streams = self.take_streams();
         let runtime = self.bob.runtime().clone();
-        let serving = runtime.clone();
-        runtime.spawn(
-            "echo server",
-            Box::pin(async move {
-                loop {
-                    match listener.accept().await {
-                        Ok(connection) => serve_echo(&serving, connection),
-                        Err(AcceptError::ShutDown) => break,
-                        Err(_) => {}
-                    }
-                }
-            }),
-        );
+        let server = async move {
+            while let Some(inbound) = streams.next().await {
+                runtime.spawn("echo", Box::pin(echo(inbound.stream)));
+            }
+        };
+        self.bob.runtime().spawn("echo server", Box::pin(server));
     }
 
-    /// Echoes every stream of `connection` on bob's runtime.
-    pub fn serve_echo(&self, connection: Connection) {
-        serve_echo(self.bob.runtime(), connection);
+    /// Closes alice's connection, and waits until neither node has any.
+    pub(super) async fn disconnect(&self, ends: &Ends) {
+        self.alice.disconnect(self.bob.peer_id()).unwrap();
+        let is_idle = |node: &Node| node.stats().connections == 0 && node.stats().dialing == 0;
+        ends.eventually(|| is_idle(&self.alice) && is_idle(&self.bob)).await;
     }
 
-    /// Shuts both ends down and checks that nothing is left.
+    /// Shuts both nodes down, and checks that nothing is left. Cuts off the streams that the test still holds.
     pub async fn end(&self) {
         self.end_after_panics(0, 0).await;
     }
 
     pub(super) async fn end_after_panics(&self, of_alice: u64, of_bob: u64) {
-        join(self.alice.shutdown(LONG), self.bob.shutdown(LONG)).await;
-        for (endpoint, panics) in [(&self.alice, of_alice), (&self.bob, of_bob)] {
-            let stats = endpoint.stats();
-            assert_eq!((stats.live_tasks, stats.connections, stats.panicked_tasks), (0, 0, panics));
+        let _losses = join(self.alice.shutdown_gracefully(MOMENT), self.bob.shutdown_gracefully(MOMENT)).await;
+        for (node, panics) in [(&self.alice, of_alice), (&self.bob, of_bob)] {
+            assert_eq!((node.live_tasks(), node.stats().connections, node.health().panicked_tasks), (0, 0, panics));
         }
     }
 }
 
-fn builder(seed: u8) -> EndpointBuilder {
-    Endpoint::builder(identity(seed)).serve([ECHO])
+/// Waits for the next connection that opens after this call.
+pub fn next_connection(node: &Node) -> impl Future<Output = Connection> {
+    let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
+    async move {
+        let Some(Event::Opened { peer, .. }) = opened.next().await else { panic!("the node has shut down") };
+        node.connection(&peer).unwrap()
+    }
+}
+
+/// Some cases connect again at every poll of a future, which is faster than the default rates allow.
+fn builder(seed: u8) -> NodeBuilder {
+    let rate = Rate::per_second(10_000);
+    let rates = RateLimits { prefix: rate, overall: rate, ..RateLimits::handshakes() };
+    Node::builder(identity(seed)).config(Config { connect_rates: rates, handshake_rates: rates, ..Config::default() })
 }
 
 /// The seeds whose [`identity`] has a secp256k1 key.
@@ -137,19 +161,6 @@ pub(super) fn identity(seed: u8) -> Identity {
         return Identity::from_secp256k1_bytes([seed; 32]).unwrap();
     }
     Identity::from_ed25519_seed([seed; 32])
-}
-
-/// Echoes every stream of `connection` until it ends.
-pub(super) fn serve_echo(runtime: &Arc<dyn Runtime>, connection: Connection) {
-    let serving = runtime.clone();
-    runtime.spawn(
-        "echo server",
-        Box::pin(async move {
-            while let Ok(stream) = connection.accept_stream().await {
-                serving.spawn("echo", Box::pin(echo(stream)));
-            }
-        }),
-    );
 }
 
 /// Echoes all input, then finishes the stream.

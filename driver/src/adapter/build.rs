@@ -1,25 +1,15 @@
-//! Creates endpoints and nodes on a runtime that may have failed to start.
+//! Creates nodes on a runtime that may have failed to start.
 
 use std::{io, sync::Arc};
 
-use septa_core::Identity;
+use septa_core::{Identity, InvalidConfig};
 
 use super::system::OsSeeds;
 use crate::{
-    endpoint::{Endpoint, EndpointBuilder},
-    error::ConfigErrors,
     node::{self, Node, NodeBuilder},
     runtime::Runtime,
     simulated,
 };
-
-/// Creates an endpoint on `runtime`.
-///
-/// # Errors
-/// See [`BuildError`].
-pub fn build<R: Runtime>(builder: EndpointBuilder, runtime: io::Result<R>) -> Result<Endpoint, BuildError> {
-    Ok(builder.build(simulated_or(runtime)?)?)
-}
 
 /// Creates a node on `runtime` and spawns its task. Reads the node's storage, which blocks.
 ///
@@ -57,7 +47,7 @@ fn simulated_or<R: Runtime>(real: io::Result<R>) -> io::Result<Arc<dyn Runtime>>
     }
 }
 
-/// The endpoint or node was not created.
+/// The node was not created.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
@@ -66,7 +56,7 @@ pub enum BuildError {
     Runtime(#[from] io::Error),
     /// The configuration is invalid.
     #[error(transparent)]
-    Config(#[from] ConfigErrors),
+    Config(#[from] InvalidConfig),
     /// The node's storage cannot be used.
     #[error(transparent)]
     Node(node::BuildError),

@@ -21,7 +21,7 @@ mod unsent;
 mod write_last;
 
 pub use build::start;
-pub use build::{BuildError, build, build_node, start_node};
+pub use build::{BuildError, build_node, start_node};
 pub use congestion::set_congestion;
 pub use connect::{connect_from, share_port};
 pub use identity::{

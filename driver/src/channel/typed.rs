@@ -34,6 +34,7 @@ pub struct TypedChannel<T> {
     message: PhantomData<fn(T) -> T>,
 }
 
+/// # Typed channels
 impl Node {
     /// Opens the channel `name` for messages of the type `T`. For other options, see [`Channel::typed`].
     ///

@@ -1,6 +1,7 @@
 //! The error of joining a cluster.
 
-use septa_cluster::{InvalidConfig, Problem};
+use septa_cluster::Problem;
+use septa_core::InvalidConfig;
 
 use crate::node::AcceptError;
 

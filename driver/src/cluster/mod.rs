@@ -45,9 +45,8 @@ pub use error::JoinError;
 pub use events::Events;
 pub use handle::Cluster;
 pub use septa_cluster::{
-    self, CacheOptions, Closed, ClusterOptions, Config, Decode, Encode, Error, Event, InvalidConfig, LeaveError,
-    LoadError, Member, MemberEvent, MemberStats, Problem, Stats, Status, Tag, TopicError, TopicEvent, TopicMessage,
-    Value,
+    self, CacheOptions, Closed, ClusterOptions, Config, Decode, Encode, Error, Event, LeaveError, LoadError, Member,
+    MemberEvent, MemberStats, Problem, Stats, Status, Tag, TopicError, TopicEvent, TopicMessage, Value,
     cache::{Error as CacheError, Stats as CacheStats, WriteLevel},
     snapshots::{SnapshotStore, StoreFuture},
     state::{Error as StateError, Stats as StateStats},

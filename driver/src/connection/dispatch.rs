@@ -1,7 +1,7 @@
 //! Turns the events of a connection's core into wake-ups and a report to its owner.
 
 use septa_core::{
-    connection::{CloseReason, Event, StreamId, Tracking, codes},
+    connection::{Event, StreamId, Tracking, codes},
     protocol::perf,
     services,
 };
@@ -68,7 +68,7 @@ impl Inner {
             effects.report().is_spent = true;
         }
         if self.broken {
-            self.ended(CloseReason::Io, effects);
+            self.ended(effects);
             return self.call_node(effects);
         }
 
@@ -109,7 +109,6 @@ impl Inner {
                 if let Some(call) = &mut self.node {
                     call.has_opened = true;
                 }
-                effects.report().upgraded = self.core.peer().map(Ok);
                 self.take_inbound(owner, effects);
             }
             Event::Incoming => self.take_inbound(owner, effects),
@@ -137,10 +136,7 @@ impl Inner {
             Event::Writable { id } => self.stream_event(id, |state| state.wake_writers(&mut effects.woken)),
             Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
             Event::Ready | Event::HandshakeReadable => self.phase.wake_into(&mut effects.woken),
-            Event::Closed => {
-                let reason = self.core.close_reason().cloned().unwrap_or(CloseReason::Io);
-                self.ended(reason, effects);
-            }
+            Event::Closed => self.ended(effects),
             _ => {}
         }
     }
@@ -216,13 +212,10 @@ impl Inner {
         }
     }
 
-    fn ended(&mut self, reason: CloseReason, effects: &mut Effects) {
+    fn ended(&mut self, effects: &mut Effects) {
         if !std::mem::replace(&mut self.over, true) {
             self.wake_all(effects);
             effects.woken.extend(self.schedule.take_task());
-            if !self.opened {
-                effects.report().upgraded = Some(Err(reason));
-            }
         }
     }
 

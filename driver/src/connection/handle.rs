@@ -17,8 +17,7 @@ use crate::{error::OpenStreamError, lease::Lease};
 
 /// An open connection to an authenticated peer. Cheap to clone.
 ///
-/// It closes gracefully when [`close`](Self::close) is called, or when the last handle to it and to its streams is
-/// dropped.
+/// The connection belongs to its node, so dropping this handle does not close it.
 #[derive(Clone)]
 pub struct Connection {
     handle: Handle,
@@ -112,13 +111,12 @@ impl Connection {
         Ok(stream)
     }
 
-    /// Waits for the next stream that the peer opens for a protocol of the application.
+    /// Waits for the next stream of the application's [own handshake](septa_core::connection::OwnHandshake).
     ///
-    /// Ping, identify and identify push are answered without the application, and so is perf if the endpoint serves it.
+    /// The streams of all other protocols go to [`Node::serve`](crate::Node::serve) or
+    /// [`Node::accept`](crate::Node::accept).
     ///
-    /// Several tasks can call this at once; each stream goes to one of them. Dropping the future loses nothing. On a
-    /// connection of a [`Node`](crate::Node), this returns only streams of the application's [own
-    /// handshake](septa_core::connection::OwnHandshake); all others go to [`Node::accept`](crate::Node::accept).
+    /// Several tasks can call this at once; each stream goes to one of them. Dropping the future loses nothing.
     ///
     /// # Errors
     /// The connection has ended. The error is the reason.

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use septa_core::{
-    ConnectionId, Instant, PeerId, ProtocolId,
-    connection::{CloseReason, StreamId},
-    node::Path,
-    protocol::identify::Received,
+    ConnectionId, Instant, PeerId, ProtocolId, connection::StreamId, node::Path, protocol::identify::Received,
 };
 
 use super::shared::Shared;
@@ -44,13 +41,11 @@ pub(crate) trait Owner: Send + Sync {
 /// The results of one operation on a connection that concern its owner.
 #[derive(Default)]
 pub(crate) struct Report {
-    /// The connection has opened, or has ended without opening. Reported once.
-    pub(crate) upgraded: Option<Result<PeerId, CloseReason>>,
     /// Streams of identify that wait for the owner's description of itself.
     pub(crate) to_describe: Vec<StreamId>,
     /// What the peer has said about itself.
     pub(crate) identified: Vec<Received>,
-    /// Inbound streams for the application of a node. Without a node, they wait on the connection.
+    /// Inbound streams for the application.
     pub(crate) streams: Vec<(StreamId, ProtocolId)>,
     /// The node has messages to [fetch](super::Inner::fetch).
     pub(crate) has_messages: bool,

@@ -1,7 +1,7 @@
 //! What a new connection runs on.
 
 use std::{
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     sync::Arc,
 };
 
@@ -67,14 +67,6 @@ impl Ends {
         match self {
             Self::Socket { local, .. } => Some(local.ip()),
             Self::Named(_) => None,
-        }
-    }
-
-    /// The other end of a socket that a listener has accepted. A stream without an IP has the unspecified address.
-    pub(crate) fn remote_socket(&self) -> SocketAddr {
-        match self {
-            Self::Socket { remote, .. } => *remote,
-            Self::Named(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         }
     }
 

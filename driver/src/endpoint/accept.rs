@@ -1,24 +1,18 @@
 //! The task that accepts connections.
 
-use std::{
-    future::poll_fn,
-    io,
-    sync::{Arc, Mutex},
-    task::Poll,
-    time::Duration,
-};
+use std::{future::poll_fn, io, sync::Arc, task::Poll, time::Duration};
 
-use septa_core::{Link, Multiaddr, multiaddr::Transport};
+use septa_core::{Multiaddr, multiaddr::Transport};
 
 use super::{
-    inner::{EndpointInner, NoSlot},
+    Endpoint,
     listener::{Listener, ListenerShared},
     listening::ListeningSocket,
-    owner::{ListenerStatus, Origin, Supervisor},
+    owner::{ListenerStatus, Supervisor},
 };
 use crate::{
     connection::Wire,
-    error::{AcceptError, ListenError},
+    error::ListenError,
     runtime::Timer,
     system_error::{self, is_of_dialer},
     tasks::yield_now,
@@ -36,9 +30,9 @@ const MAX_ABORTED: u32 = 4096;
 
 /// Opens a listening socket, registers it and spawns its task.
 pub(crate) async fn listen(
-    endpoint: &Arc<EndpointInner>,
+    endpoint: &Arc<Endpoint>,
     addr: &Multiaddr,
-    node: Option<Arc<dyn Supervisor>>,
+    node: Arc<dyn Supervisor>,
 ) -> Result<Listener, ListenError> {
     let (transport, socket_addr) = endpoint.check_listen(addr)?;
     let io_error = |error: std::io::Error| ListenError::of_system(socket_addr, &error);
@@ -57,9 +51,8 @@ pub(crate) async fn listen(
         }
     };
 
-    let limits = &endpoint.limits;
     let bound = addr.with_socket(local).unwrap_or_else(|| transport.at(local));
-    let shared = Arc::new(ListenerShared::new(socket, bound, limits.max_pending_upgrades, limits.accept_backlog));
+    let shared = Arc::new(ListenerShared::new(socket, bound));
     let id = endpoint.add_listener(&shared)?;
     let backoff = MIN_BACKOFF;
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
@@ -72,11 +65,11 @@ pub(crate) async fn listen(
 }
 
 struct ListenerTask {
-    endpoint: Arc<EndpointInner>,
+    endpoint: Arc<Endpoint>,
     shared: Arc<ListenerShared>,
     id: u64,
-    /// Takes the accepted sockets. Without a node, they go to [`Listener::accept`] after their handshake.
-    node: Option<Arc<dyn Supervisor>>,
+    /// Takes the accepted sockets.
+    node: Arc<dyn Supervisor>,
     /// The next pause; [`MIN_BACKOFF`] unless accepting has just failed.
     backoff: Duration,
     /// Consecutive errors attributed to dialers.
@@ -87,10 +80,7 @@ impl ListenerTask {
     async fn run(mut self) {
         while let Some(accepted) = self.accept().await {
             match accepted {
-                Ok(socket) => match &self.node {
-                    None => self.upgrade(socket),
-                    Some(node) => node.clone().accepted(socket),
-                },
+                Ok(socket) => self.node.clone().accepted(socket),
                 Err(error) if is_of_dialer(&error) && self.aborted < MAX_ABORTED => {
                     self.aborted += 1;
                     yield_now().await;
@@ -101,37 +91,19 @@ impl ListenerTask {
     }
 
     async fn accept(&mut self) -> Option<io::Result<Wire>> {
-        poll_fn(|cx| match self.shared.poll_room(cx) {
-            Poll::Ready(Some(())) => {
-                let accepted = self.shared.socket.poll_accept(cx);
-                // Without free descriptors, accepting fails even if there is no connection. So pending means that it
-                // works again.
-                if !matches!(accepted, Poll::Ready(Err(_))) {
-                    self.works();
-                }
-                accepted.map(Some)
+        poll_fn(|cx| {
+            if self.shared.poll_closed(cx).is_ready() {
+                return Poll::Ready(None);
             }
-            Poll::Ready(None) => Poll::Ready(None),
-            Poll::Pending => Poll::Pending,
+            let accepted = self.shared.socket.poll_accept(cx);
+            // Without free descriptors, accepting fails even if there is no connection. So pending means that it works
+            // again.
+            if !matches!(accepted, Poll::Ready(Err(_))) {
+                self.works();
+            }
+            accepted.map(Some)
         })
         .await
-    }
-
-    fn upgrade(&self, socket: Wire) {
-        match self.endpoint.reserve() {
-            Ok(slot) => {
-                let upgrade = self.shared.begin_upgrade();
-                let link = Link::listener(self.endpoint.runtime.seed());
-                let link = link.over_websocket(&self.shared.local, &self.endpoint.websocket);
-                self.endpoint.start(slot, socket, link, Origin::Listener(Mutex::new(Some(upgrade))), |_| {});
-            }
-            Err(NoSlot::Full) => {
-                self.endpoint.count_refused();
-                let limit = self.endpoint.limits.max_connections;
-                self.shared.report(AcceptError::TooManyConnections { remote: socket.ends().remote_socket(), limit });
-            }
-            Err(NoSlot::ShutDown) => {}
-        }
     }
 
     /// Notes that accepting works.
@@ -145,26 +117,23 @@ impl ListenerTask {
 
     fn set_status(&self, status: ListenerStatus) {
         match &status {
-            ListenerStatus::Working => self.shared.set_trouble(None),
-            ListenerStatus::Failing(cause) => self.shared.set_trouble(Some(cause.clone())),
+            ListenerStatus::Working => self.shared.set_error(None),
+            ListenerStatus::Failing(cause) => self.shared.set_error(Some(cause.clone())),
             ListenerStatus::Closed => {}
         }
-        if let Some(node) = &self.node {
-            node.listener_changed(self.shared.local.clone(), status);
-        }
+        self.node.listener_changed(self.shared.local.clone(), status);
     }
 
     async fn back_off(&mut self, error: &io::Error) {
         let pause = self.backoff;
         self.backoff = (pause * 2).min(MAX_BACKOFF);
         self.set_status(ListenerStatus::Failing(system_error::explain(error)));
-        self.shared.report(AcceptError::of_system(error, pause));
         let runtime = &*self.endpoint.runtime;
         let mut timer: Box<dyn Timer> = runtime.timer();
         timer.reset(Some(after(runtime, pause)));
-        poll_fn(|cx| match self.shared.poll_room(cx) {
-            Poll::Ready(None) => Poll::Ready(()),
-            _ => timer.poll_expired(cx),
+        poll_fn(|cx| match self.shared.poll_closed(cx) {
+            Poll::Pending => timer.poll_expired(cx),
+            closed => closed,
         })
         .await;
     }

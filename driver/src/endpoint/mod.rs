@@ -1,158 +1,369 @@
-//! Endpoints: an identity with its listeners and connections.
+//! The sockets of a node: its identity, its listeners and its connections.
 //!
-//! This layer builds on connections and services. It reaches a node only through [`Supervisor`].
+//! This layer builds on connections and services. It decides nothing about peers, and reaches its node only through
+//! [`Supervisor`].
 
 mod accept;
-mod builder;
-mod dial;
-mod inner;
 mod listener;
 mod listening;
 mod owner;
 mod ports;
 mod profile;
+mod settings;
 mod target;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Mutex, PoisonError, Weak, atomic::AtomicBool},
+    time::Duration,
+};
 
-use septa_core::{ExpectedPeer, Identity, Multiaddr, PeerId, ProtocolId, PublicKey};
+use septa_core::{
+    Link, Multiaddr, ProtocolId,
+    connection::{Config, Congestion},
+    multiaddr::Transport,
+    node::Path,
+    noise::Credentials,
+    protocol::identify,
+    services::Traversal,
+    websocket,
+};
 
 pub(crate) use self::{
     accept::listen,
-    inner::EndpointInner,
+    listener::Listener,
     owner::{ListenerStatus, Origin, Supervisor},
+    settings::Settings,
     target::Target,
 };
-pub use self::{
-    builder::{EndpointBuilder, Limits},
-    dial::expected_peer,
-    listener::Listener,
-    profile::PROTOCOL_VERSION,
+use self::{
+    listener::ListenerShared,
+    owner::Membership,
+    ports::Ports,
+    profile::Profile,
+    target::{is_dialable, is_piped, is_supported},
 };
 use crate::{
-    connection::Connection,
-    error::{ConnectError, ListenError},
+    congestion,
+    connection::{Ends, Shared, Wire},
+    error::ListenError,
+    pipe::Dialer,
     runtime::Runtime,
+    tasks::Tasks,
+    time::{after, within},
 };
 
-/// One endpoint on the network: an identity, listeners and connections. Cheap to clone.
-///
-/// Dropping the last clone does not stop it: connections and listeners live as long as their handles.
-/// [`shutdown`](Self::shutdown) ends everything.
-#[derive(Clone)]
-pub struct Endpoint(Arc<EndpointInner>);
+/// An identity with the tables of its listeners and connections.
+pub(crate) struct Endpoint {
+    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) tasks: Arc<Tasks>,
+    pub(crate) profile: Profile,
+    /// `None` without QUIC.
+    ports: Option<Ports>,
+    pub(crate) websocket: websocket::Config,
+    /// Makes every outbound connection, if the application has given one.
+    pub(crate) dialer: Option<Dialer>,
+    congestion: Option<Congestion>,
+    congestion_refused: AtomicBool,
+    state: Mutex<State>,
+}
 
-/// Counters of an endpoint.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub struct EndpointStats {
-    /// Current connections, including those being established.
-    pub connections: usize,
-    /// Running tasks of the endpoint.
-    ///
-    /// There is one for each connection and listener.
-    pub live_tasks: usize,
-    /// Tasks that panicked, which is a bug. Only their own connections were lost.
-    pub panicked_tasks: u64,
-    /// Inbound connections dropped because of [`Limits::max_connections`].
-    pub refused_connections: u64,
-    /// Number of protocols and addresses that are not announced to peers. The last identify message would have been
-    /// longer than they read: about sixty thousand bytes, and 256 addresses. These protocols are still served.
-    pub unannounced: usize,
+#[derive(Default)]
+struct State {
+    shut_down: bool,
+    last_id: u64,
+    /// An entry without a connection is a reserved slot whose socket is still connecting.
+    connections: BTreeMap<u64, Weak<Shared>>,
+    listeners: BTreeMap<u64, Arc<ListenerShared>>,
+    unannounced: usize,
 }
 
 impl Endpoint {
-    pub(crate) fn into_inner(self) -> Arc<EndpointInner> {
-        self.0
+    pub(crate) fn has(&self, transport: Transport) -> bool {
+        is_supported(transport, self.ports.is_some(), self.websocket.tls().is_some())
     }
 
-    /// Starts configuring an endpoint that proves `identity` to its peers.
-    pub fn builder(identity: Identity) -> EndpointBuilder {
-        EndpointBuilder::new(identity)
+    /// The filter for the addresses that this endpoint can dial.
+    pub(crate) fn dialable(&self) -> fn(&Multiaddr) -> bool {
+        let has_wss = self.has(Transport::SecureWebSocket);
+        if self.dialer.is_some() {
+            return if has_wss { is_piped::<true> } else { is_piped::<false> };
+        }
+        match (self.has(Transport::Quic), has_wss) {
+            (false, false) => is_dialable::<false, false>,
+            (false, true) => is_dialable::<false, true>,
+            (true, false) => is_dialable::<true, false>,
+            (true, true) => is_dialable::<true, true>,
+        }
     }
 
-    pub(crate) fn new(inner: EndpointInner) -> Self {
-        Self(Arc::new(inner))
+    /// Returns the transport and the socket of an address on which the endpoint can listen.
+    pub(crate) fn check_listen(&self, addr: &Multiaddr) -> Result<(Transport, SocketAddr), ListenError> {
+        let own = addr.peer_id().is_none_or(|peer| peer == self.credentials.peer_id());
+        let socket = addr.socket().filter(|(transport, _)| own && self.has(*transport));
+        let (transport, socket) = socket.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
+        if let Some(tls) = self.websocket.tls().filter(|_| transport == Transport::SecureWebSocket) {
+            tls.check_certificate().map_err(|cause| ListenError::Certificate { addr: addr.clone(), cause })?;
+        }
+        Ok((transport, socket))
     }
 
-    /// This endpoint's peer ID.
-    pub fn peer_id(&self) -> PeerId {
-        self.0.credentials.peer_id()
+    /// Connects a socket, over a transport that the endpoint [has](Self::has).
+    pub(crate) async fn connect(&self, transport: Transport, addr: SocketAddr, is_punch: bool) -> io::Result<Wire> {
+        match self.ports.as_ref().filter(|_| transport == Transport::Quic) {
+            // Boxed, so that the dials over TCP stay small.
+            Some(ports) => {
+                let addr = septa_core::quic::destination(addr);
+                Ok(Wire::Quic(Box::pin(ports.for_dial(&self.tasks, addr, is_punch)).await?.dial(addr)))
+            }
+            None => self.runtime.connect(addr).await.map(Wire::from),
+        }
     }
 
-    /// The public key that the peer ID is derived from.
-    pub fn public_key(&self) -> &PublicKey {
-        self.0.credentials.public_key()
+    pub(crate) fn has_udp_socket_for(&self, remote: SocketAddr) -> bool {
+        self.ports.as_ref().is_some_and(|ports| ports.find(remote).is_some())
     }
 
-    /// The runtime that runs the endpoint's tasks.
-    pub fn runtime(&self) -> &Arc<dyn Runtime> {
-        &self.0.runtime
+    /// Opens this end's NAT for a QUIC dial from `remote`.
+    pub(crate) fn punch_udp(&self, remote: SocketAddr) {
+        if let Some(ports) = &self.ports
+            && let Some(port) = ports.find(remote)
+        {
+            port.punch(remote);
+        }
     }
 
-    /// The addresses that the endpoint listens on, with their actual ports.
-    pub fn listen_addrs(&self) -> Vec<Multiaddr> {
-        self.0.listen_addrs()
+    /// Calls [`Shared::send_now`] with the port that the connection needs.
+    pub(crate) fn send_now(&self, connection: &Arc<Shared>) -> bool {
+        let path = connection.with_lock(|inner| inner.core().ok()?.quic_path());
+        let Some(path) = path else { return connection.send_now(None) };
+        let port = self.ports.as_ref().and_then(|ports| ports.at(path.local));
+        port.is_some_and(|port| connection.send_now(Some(&port)))
     }
 
-    /// The current counters.
-    pub fn stats(&self) -> EndpointStats {
-        self.0.stats()
+    /// Reserves a slot for a new connection. `None` if the endpoint was shut down.
+    pub(crate) fn reserve(self: &Arc<Self>) -> Option<Slot> {
+        let id = self.state(|state| {
+            if state.shut_down {
+                return None;
+            }
+            let id = state.new_id();
+            state.connections.insert(id, Weak::new());
+            Some(id)
+        })?;
+        Some(Slot { endpoint: self.clone(), id })
     }
 
-    /// Listens on `/ip4/../tcp/..` or `/ip6/../tcp/..`; port 0 selects a free port. With the feature `quic`, also on
-    /// `../udp/../quic-v1`.
+    /// Sets up a connection on a connected socket, calls `register` with it, and then spawns its task.
     ///
-    /// [`Listener::local_addr`] returns the actual port. When this returns, connections are being accepted.
-    ///
-    /// # Errors
-    /// The address is unsuitable or in use, or the endpoint was shut down. No listener was started.
-    pub async fn listen(&self, addr: &Multiaddr) -> Result<Listener, ListenError> {
-        listen(&self.0, addr, None).await
+    /// The connection ends immediately if the endpoint was shut down in the meantime.
+    pub(crate) fn start(
+        &self,
+        slot: Slot,
+        mut socket: Wire,
+        link: Link,
+        origin: Origin,
+        register: impl FnOnce(&Arc<Shared>),
+    ) -> Arc<Shared> {
+        if let Wire::Stream { writer, .. } = &mut socket
+            && let Some(refusal) = congestion::apply(self.congestion, &mut **writer, &self.congestion_refused)
+            && let Origin::Node(node, _) = &origin
+        {
+            node.report(&refusal);
+        }
+
+        let key = slot.id;
+        let owner = Box::new(Membership { slot, origin });
+        socket.start(
+            (link, self.config.clone(), self.credentials.clone()),
+            self.congestion,
+            owner,
+            &self.tasks,
+            |shared| {
+                register(shared);
+                let shut_down = self.state(|state| {
+                    state.connections.insert(key, Arc::downgrade(shared));
+                    state.shut_down
+                });
+                // The configuration only holds the protocols that were known when the endpoint was built.
+                self.serve_on(shared);
+                if shut_down {
+                    shared.kill();
+                }
+            },
+        )
     }
 
-    /// Connects to `addr` and waits until streams can be opened.
-    ///
-    /// If the address ends in `/p2p/..`, only that peer is accepted, whatever `expected` allows. To require a peer ID
-    /// in the address, use [`expected_peer`](crate::expected_peer). Names are resolved, and their addresses tried 250
-    /// ms apart, alternating between IPv6 and IPv4, until one connects. Dropping the future abandons all attempts.
-    ///
-    /// # Errors
-    /// See [`ConnectError`].
-    pub async fn connect(&self, addr: &Multiaddr, expected: ExpectedPeer) -> Result<Connection, ConnectError> {
-        dial::connect(&self.0, addr, expected).await
+    pub(crate) fn add_listener(&self, listener: &Arc<ListenerShared>) -> Result<u64, ListenError> {
+        let id = self.state(|state| {
+            if state.shut_down {
+                return Err(ListenError::ShutDown);
+            }
+            let id = state.new_id();
+            state.listeners.insert(id, listener.clone());
+            Ok(id)
+        })?;
+        self.identify_changed();
+        Ok(id)
     }
 
-    /// Replaces the protocols that the application serves, and notifies the peers.
-    ///
-    /// This also applies to open connections. Streams that are already negotiated continue.
-    pub fn serve(&self, protocols: impl IntoIterator<Item = ProtocolId>) {
-        self.0.serve(protocols);
+    pub(crate) fn remove_listener(&self, id: u64) {
+        drop(self.state(|state| state.listeners.remove(&id)));
+        self.identify_changed();
     }
 
-    /// Sends this node's current identify information to every peer that supports identify push.
+    /// Applies the current list of served protocols to a connection.
     ///
-    /// This happens automatically when the served protocols or the listen addresses change. Each connection sends one
-    /// push at a time and at most one per [`MIN_PUSH_INTERVAL`](septa_core::protocol::identify::MIN_PUSH_INTERVAL),
-    /// with the information that is current then.
-    pub fn push_identify(&self) {
-        self.0.identify_changed();
+    /// The list is read under the connection's lock, so that concurrent changes cannot end with an old list.
+    fn serve_on(&self, connection: &Arc<Shared>) {
+        connection.update_and_wake(|inner| inner.serve(|| self.profile.protocols()));
     }
 
-    /// Stops listening and closes every connection gracefully.
-    ///
-    /// At `deadline`, a duration from now, everything that is left is cut off. When this returns, no task of the
-    /// endpoint is alive.
-    ///
-    /// Written data is sent first, even to a peer that pauses its reading. Can be called repeatedly.
-    /// Dropping the future does not stop the shutdown. Every other method fails from now on.
-    pub async fn shutdown(&self, deadline: Duration) {
-        self.0.shutdown(deadline).await;
+    /// Sends this node's current identify information to all peers.
+    pub(crate) fn identify_changed(&self) {
+        if !self.is_shut_down() {
+            for connection in self.live_connections() {
+                connection.with_services(|services, core| services.push(core));
+            }
+        }
+    }
+
+    /// Announces these addresses instead of those of the listeners.
+    pub(crate) fn announce(&self, announcement: Box<dyn Traversal>) {
+        self.profile.addrs().set_traversal(announcement);
+        self.identify_changed();
+    }
+
+    /// Stops announcing the addresses that the machine has lost, and announces their successors.
+    pub(crate) fn interfaces_listed(&self, ips: &[IpAddr]) {
+        let has_changed = self.profile.addrs().handle_interfaces(self.runtime.now(), ips);
+        if has_changed {
+            self.identify_changed();
+        }
+    }
+
+    pub(crate) fn share_listening_ports(&self) {
+        let listeners: Vec<_> = self.state(|state| state.listeners.values().cloned().collect());
+        for listener in listeners.iter() {
+            listener.socket.share_port();
+        }
+    }
+
+    pub(crate) fn is_shut_down(&self) -> bool {
+        self.state(|state| state.shut_down)
+    }
+
+    /// Encodes the identify message for the peer of a connection.
+    /// `None` if it cannot be encoded.
+    fn describe(&self, ends: &Ends, path: Path) -> Option<identify::Listener> {
+        let local = ends.local_addr();
+        let remote = (path == Path::Direct).then(|| ends.endpoints(path).remote);
+        let now = self.runtime.now();
+        let unix_time = self.runtime.unix_time();
+        let info = self.profile.info(self.listen_addrs());
+        let in_use = || self.live_connections().iter().filter_map(|connection| connection.ends().local_ip()).collect();
+        let (message, unannounced) =
+            self.profile.addrs().describe(now, unix_time, info, (&local, remote.as_ref()), in_use)?;
+        self.state(|state| state.unannounced = unannounced);
+        Some(message)
+    }
+
+    /// The addresses for a peer in this node's network.
+    #[cfg(feature = "dht")]
+    pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
+        let listening = self.listen_addrs();
+        self.profile.addrs().addrs(&listening)
+    }
+
+    /// The number of protocols and addresses that did not fit into the last identify message.
+    pub(crate) fn unannounced(&self) -> usize {
+        self.state(|state| state.unannounced)
+    }
+
+    pub(crate) fn listen_addrs(&self) -> Vec<Multiaddr> {
+        self.state(|state| state.listeners.values().flat_map(|listener| listener.addrs().clone()).collect())
+    }
+
+    /// Whether the endpoint itself serves the protocol.
+    pub(crate) fn serves_itself(&self, protocol: &ProtocolId) -> bool {
+        self.profile.own().any(|own| own == *protocol)
+    }
+
+    /// Replaces the protocols that the application serves, also on open connections, and notifies the peers.
+    pub(crate) fn serve(&self, protocols: impl IntoIterator<Item = ProtocolId>) {
+        if self.profile.serve(protocols) {
+            for connection in &self.live_connections() {
+                self.serve_on(connection);
+            }
+            self.identify_changed();
+        }
+    }
+
+    /// Closes every connection gracefully, and cuts off those that are left after `deadline`, a duration.
+    pub(crate) async fn close_connections(&self, deadline: Duration) {
+        self.begin_shutdown();
+        let until = after(&*self.runtime, deadline);
+        for connection in self.live_connections() {
+            connection.close_by(until);
+        }
+        self.idle_or_cut(deadline, || {}).await;
+    }
+
+    /// Waits until no task is alive. After `deadline`, a duration, it calls `cut` and cuts off the remaining
+    /// connections.
+    pub(crate) async fn idle_or_cut(&self, deadline: Duration, cut: impl FnOnce()) {
+        let runtime = &*self.runtime;
+        if within(runtime, after(runtime, deadline), self.tasks.idle()).await.is_none() {
+            cut();
+            for connection in &self.live_connections() {
+                connection.cut_off();
+            }
+            self.tasks.idle().await;
+        }
+    }
+
+    /// Refuses new connections and listeners from now on, and returns the current listeners.
+    pub(crate) fn begin_shutdown(&self) -> Vec<Arc<ListenerShared>> {
+        self.state(|state| {
+            state.shut_down = true;
+            state.listeners.values().cloned().collect()
+        })
+    }
+
+    fn live_connections(&self) -> Vec<Arc<Shared>> {
+        self.state(|state| state.connections.values().filter_map(Weak::upgrade).collect())
+    }
+
+    fn state<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl fmt::Debug for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Endpoint").field("peer", &self.peer_id()).field("stats", &self.stats()).finish_non_exhaustive()
+impl State {
+    fn new_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+}
+
+/// A connection's entry in the table of its endpoint, released when dropped.
+pub(crate) struct Slot {
+    endpoint: Arc<Endpoint>,
+    id: u64,
+}
+
+impl Slot {
+    fn release(&self) {
+        self.endpoint.state(|state| state.connections.remove(&self.id));
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.release();
     }
 }

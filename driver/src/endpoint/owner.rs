@@ -1,16 +1,16 @@
 //! The endpoint as the owner of its connections, and its interface to a node.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     node::{Circuit, Event, Path},
 };
 
-use super::{inner::Slot, listener::Upgrade};
+use super::Slot;
 use crate::connection::{Owner, Report, Shared, Wire};
 
-/// The node that manages an endpoint's listeners and connections in place of the application.
+/// The node that manages an endpoint's listeners and connections.
 pub(crate) trait Supervisor: Send + Sync {
     /// Takes a socket that a listener has accepted.
     fn accepted(self: Arc<Self>, socket: Wire);
@@ -45,10 +45,8 @@ pub(crate) enum ListenerStatus {
 
 /// The creator of a connection.
 pub(crate) enum Origin {
-    /// The caller of `connect`, which waits on the connection itself.
-    Dialer,
-    /// A listener, until the connection has opened or failed.
-    Listener(Mutex<Option<Upgrade>>),
+    /// A dial-back of AutoNAT, which has an identity of its own and waits on the connection itself.
+    Guest,
     Node(Arc<dyn Supervisor>, ConnectionId),
     /// A node, through a relay. Boxed, so that direct connections do not pay for it.
     Circuit(Box<(Arc<dyn Supervisor>, ConnectionId, Circuit)>),
@@ -65,7 +63,7 @@ impl Owner for Membership {
         match &self.origin {
             Origin::Node(_, id) => Some(*id),
             Origin::Circuit(origin) => Some(origin.1),
-            Origin::Dialer | Origin::Listener(_) => None,
+            Origin::Guest => None,
         }
     }
 
@@ -85,7 +83,7 @@ impl Owner for Membership {
         match &self.origin {
             Origin::Node(node, _) => node.is_banned(peer),
             Origin::Circuit(origin) => origin.0.is_banned(peer),
-            Origin::Dialer | Origin::Listener(_) => false,
+            Origin::Guest => false,
         }
     }
 
@@ -93,7 +91,7 @@ impl Owner for Membership {
         match &self.origin {
             Origin::Node(node, _) => node.refuses_work(),
             Origin::Circuit(origin) => origin.0.refuses_work(),
-            Origin::Dialer | Origin::Listener(_) => false,
+            Origin::Guest => false,
         }
     }
 
@@ -101,7 +99,7 @@ impl Owner for Membership {
         match &self.origin {
             Origin::Node(node, _) => node.clone().begin_call(protocol),
             Origin::Circuit(origin) => origin.0.clone().begin_call(protocol),
-            Origin::Dialer | Origin::Listener(_) => None,
+            Origin::Guest => None,
         }
     }
 
@@ -114,14 +112,7 @@ impl Owner for Membership {
         }
 
         match &self.origin {
-            Origin::Dialer => {}
-            Origin::Listener(upgrade) => {
-                let Some(outcome) = report.upgraded else { return };
-                let upgrade = upgrade.lock().unwrap_or_else(PoisonError::into_inner).take();
-                if let Some(upgrade) = upgrade {
-                    upgrade.done(connection, outcome);
-                }
-            }
+            Origin::Guest => {}
             Origin::Node(node, id) => node.notify(*id, connection, report),
             Origin::Circuit(origin) => origin.0.notify(origin.1, connection, report),
         }

@@ -10,7 +10,7 @@ use septa_core::{
 };
 
 /// The protocol version that identify reports by default: the family of protocols that this node belongs to.
-pub const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
+pub(super) const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
 
 /// The identity, protocols and addresses that identify reports.
 pub(crate) struct Profile {

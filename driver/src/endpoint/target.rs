@@ -57,14 +57,6 @@ impl Target {
         Some((transport, Self::Name { host: host.to_owned(), port, family }))
     }
 
-    /// The name; empty if there is none.
-    pub(crate) fn host(&self) -> &str {
-        match self {
-            Self::Addr(_) => "",
-            Self::Name { host, .. } => host,
-        }
-    }
-
     /// Resolves the target to at least one address.
     ///
     /// IPv6 and IPv4 alternate, so that a family that does not work here costs one attempt, not one for each of its

@@ -1,11 +1,11 @@
 //! Converts errors of the operating system to those of this crate.
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr};
 
 use septa_core::{Multiaddr, multiaddr::Transport};
 
-use super::{AcceptError, ConnectError, ListenError};
-use crate::system_error::{classify, classify_resolver, describe, explain, hint, with_hint, words};
+use super::ListenError;
+use crate::system_error::{classify, describe, explain, hint, with_hint, words};
 
 impl ListenError {
     /// Whether the QUIC listener at `address` has found its UDP port taken.
@@ -26,25 +26,6 @@ impl ListenError {
     }
 }
 
-impl AcceptError {
-    pub(crate) fn of_system(error: &io::Error, retry_in: Duration) -> Self {
-        classify(error).map_or_else(|cause| Self::System { cause, retry_in }, |kind| Self::Io { kind, retry_in })
-    }
-}
-
-impl ConnectError {
-    pub(crate) fn of_system(addr: SocketAddr, error: &io::Error) -> Self {
-        classify(error).map_or_else(|cause| Self::System { addr, cause }, |kind| Self::Io { addr, kind })
-    }
-
-    pub(crate) fn of_resolver(host: String, error: &io::Error) -> Self {
-        match classify_resolver(error) {
-            Ok(kind) => Self::Resolve { host, kind },
-            Err(cause) => Self::Resolver { host, cause },
-        }
-    }
-}
-
 pub(super) type Hints = &'static [(io::ErrorKind, &'static str)];
 
 pub(super) const LISTEN_HINTS: Hints = &[
@@ -53,7 +34,7 @@ pub(super) const LISTEN_HINTS: Hints = &[
     (io::ErrorKind::PermissionDenied, "use a port above 1023"),
 ];
 
-pub(super) const CONNECT_HINTS: Hints = &[
+const CONNECT_HINTS: Hints = &[
     (io::ErrorKind::ConnectionRefused, "no program listens on that port, or a firewall refuses"),
     (io::ErrorKind::PermissionDenied, "a firewall on this machine forbids it"),
     (io::ErrorKind::NetworkUnreachable, "this machine has no route there: check its network"),

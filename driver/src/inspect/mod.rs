@@ -25,6 +25,7 @@ pub struct InspectionSocket {
     _server: server::Server,
 }
 
+/// # The control socket
 impl Node {
     /// Answers `septa inspect`, `septa ban` and `septa unban` on a Unix socket, until the result is dropped.
     ///

@@ -27,6 +27,7 @@ pub(crate) use observer::Observer;
 use task::{Shared, State, Task};
 use wakeups::Source;
 
+/// # Protocols as state machines
 impl Node {
     /// Serves the protocols of a [`Machine`], [`Exchange`] or [`Dialogue`], and runs it in a task of its own.
     ///

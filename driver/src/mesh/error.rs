@@ -1,7 +1,6 @@
 //! The error of building a mesh.
 
-use septa_core::InvalidProtocolId;
-use septa_mesh::gossip;
+use septa_core::{InvalidConfig, InvalidProtocolId};
 
 use crate::node::AcceptError;
 
@@ -11,7 +10,7 @@ use crate::node::AcceptError;
 pub enum BuildError {
     /// The settings contradict each other.
     #[error(transparent)]
-    Config(#[from] gossip::InvalidConfig),
+    Config(#[from] InvalidConfig),
     /// A configured protocol id is too long for a closed group, which adds a prefix.
     #[error(transparent)]
     Protocol(#[from] InvalidProtocolId),

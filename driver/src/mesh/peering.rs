@@ -1,7 +1,7 @@
 //! The application's commands for scores and explicit peers.
 
-use septa_core::{AddressError, PeerId, ToMultiaddr};
-use septa_mesh::gossip::{InvalidConfig, TopicScoring};
+use septa_core::{AddressError, InvalidConfig, PeerId, ToMultiaddr};
+use septa_mesh::gossip::TopicScoring;
 
 use super::Mesh;
 
@@ -31,21 +31,19 @@ impl Mesh {
 
     /// Keeps the peer at `address` connected, and sends it every message of its topics. Returns its id.
     ///
-    /// The peer should do the same; see [explicit peers](septa_mesh::gossip::Gossip::add_explicit_peer_id).
+    /// For a peer that dials this node, or whose address is in the book, its id alone is enough.
+    /// The peer should do the same; see [explicit peers](septa_mesh::gossip::Gossip::add_explicit_peer).
     ///
     /// # Errors
     /// The address is invalid, or does not end in `/p2p/PEER_ID`. Nothing has changed.
     #[doc(alias("WithDirectPeers", "directPeers"))]
     pub fn add_explicit_peer(&self, address: impl ToMultiaddr) -> Result<PeerId, AddressError> {
         // The conversion can be the application's code, which must not run under the lock.
-        self.0.node.peer_at(&address)?;
-        let address = address.to_multiaddr()?;
-        self.0.machine.with(|mesh, now| mesh.add_explicit_peer(now, address))
-    }
-
-    /// Adds an [explicit peer](Self::add_explicit_peer) that dials this node, or whose address is in the book.
-    pub fn add_explicit_peer_id(&self, peer: &PeerId) {
-        self.0.machine.with(|mesh, now| mesh.add_explicit_peer_id(now, peer));
+        let parsed = address.to_multiaddr()?;
+        if parsed.peer_id().is_none() || parsed.without_peer().is_some() {
+            self.0.node.peer_at(&address)?;
+        }
+        self.0.machine.with(|mesh, now| mesh.add_explicit_peer(now, parsed))
     }
 
     /// Makes an explicit peer an ordinary one. Its connection stays open. Returns false if it was not explicit.

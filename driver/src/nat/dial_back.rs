@@ -2,16 +2,23 @@
 
 use std::{
     future::poll_fn,
-    io::ErrorKind,
+    io::{self, ErrorKind},
     pin::pin,
+    sync::Arc,
     task::{Poll, ready},
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, node::DialFailure};
+use septa_core::{ExpectedPeer, Link, node::DialFailure};
 use septa_nat::{DialBack, DialBackOutcome, Nat, autonat::DialBackRun};
 
-use crate::{endpoint::Endpoint, error::ConnectError, machine::Running, node::Node, time::within};
+use crate::{
+    connection::Handle,
+    endpoint::{Endpoint, Origin},
+    machine::Running,
+    node::Node,
+    time::within,
+};
 
 /// How long the connection has to close.
 const GOODBYE: Duration = Duration::from_secs(1);
@@ -25,8 +32,7 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
         Ok(run) => run,
         Err(outcome) => return report(outcome),
     };
-    let builder = node.guest_endpoint();
-    let Ok(endpoint) = builder.build(runtime.clone()) else { return report(DialBackOutcome::NotDialed) };
+    let endpoint = node.guest_endpoint();
 
     let mut delivery = pin!(deliver(&endpoint, run));
     let mut end = pin!(nat.until(|_| false));
@@ -35,27 +41,24 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
         ready => ready,
     });
     report(outcome.await.unwrap_or(DialBackOutcome::NotDialed));
-    endpoint.shutdown(GOODBYE).await;
+    endpoint.close_connections(GOODBYE).await;
 }
 
 /// `None` if the connection has panicked.
-async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOutcome> {
-    let runtime = &**endpoint.runtime();
-    let addr = run.request().transport().at(run.request().addr);
-    let dial = endpoint.connect(&addr, ExpectedPeer::Exactly(run.request().peer));
-    let dialed = within(runtime, run.poll_timeout(), dial).await;
+async fn deliver(endpoint: &Arc<Endpoint>, mut run: DialBackRun) -> Option<DialBackOutcome> {
+    let runtime = &*endpoint.runtime;
+    let dialed = within(runtime, run.poll_timeout(), connect(endpoint, run.request())).await;
     match &dialed {
-        Some(Ok(_)) => run.handle_open(),
-        Some(Err(ConnectError::Io { kind, .. })) => run.handle_dial_failed(&dial_failure(*kind)),
-        Some(Err(ConnectError::System { .. })) => run.handle_dial_failed(&DialFailure::Other),
-        Some(Err(_)) | None => run.handle_closed(),
+        Some(Ok(Some(_))) => run.handle_open(),
+        Some(Err(error)) => run.handle_dial_failed(&dial_failure(error.kind())),
+        Some(Ok(None)) | None => run.handle_closed(),
     }
 
-    let Some(Ok(connection)) = dialed else { return run.poll(runtime.now(), None) };
+    let Some(Ok(Some(connection))) = dialed else { return run.poll(runtime.now(), None) };
     let mut timer = runtime.timer();
     poll_fn(|cx| {
         loop {
-            let polled = connection.handle().shared().poll_core(cx, |core, now| {
+            let polled = connection.shared().poll_core(cx, |core, now| {
                 (run.poll(now, Some(core)).map_or(Poll::Pending, Poll::Ready), run.stream())
             });
             if polled.is_ready() {
@@ -66,6 +69,25 @@ async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOu
         }
     })
     .await
+}
+
+/// Connects to the address under test. `None` if the handshake has failed.
+async fn connect(endpoint: &Arc<Endpoint>, request: &DialBack) -> io::Result<Option<Handle>> {
+    let transport = request.transport();
+    let Some(slot) = endpoint.reserve().filter(|_| endpoint.has(transport)) else { return Ok(None) };
+    let socket = endpoint.connect(transport, request.addr, false).await?;
+    let link = Link::dialer(ExpectedPeer::Exactly(request.peer), endpoint.runtime.seed());
+    let link = link.over_websocket(&transport.at(request.addr), &endpoint.websocket);
+    let connection = Handle::new(&endpoint.start(slot, socket, link, Origin::Guest, |_| {}));
+
+    let is_open = connection.shared().wait(
+        |inner| &mut inner.phase,
+        |inner| match inner.opened() {
+            Some(_) => Some(true),
+            None => inner.reason().or_else(|| inner.over()).map(|_| false),
+        },
+    );
+    Ok(is_open.await.then_some(connection))
 }
 
 fn dial_failure(kind: ErrorKind) -> DialFailure {

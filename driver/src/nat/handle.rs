@@ -41,6 +41,7 @@ fn describe(errors: &[(PeerId, RelayError)]) -> String {
 #[derive(Default)]
 struct Slot(OnceLock<Result<Running<Nat>, AcceptError>>);
 
+/// # NAT traversal
 impl Node {
     /// Waits until the node knows whether other peers can dial it, and returns that with the reason.
     ///

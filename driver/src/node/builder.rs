@@ -3,7 +3,7 @@
 use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
-    Identity, Multiaddr, ProtocolId, SwarmKey,
+    Identity, InvalidConfig, Multiaddr, PeerId, ProtocolId, SwarmKey,
     connection::{Config as ConnectionConfig, Congestion, DialSecurity, OwnHandshake},
     crypto::Provider,
     multiaddr::Transport,
@@ -24,8 +24,7 @@ use super::{
 };
 use crate::{
     blocking::Blocking,
-    endpoint::{Endpoint, EndpointBuilder, Limits},
-    error::{ConfigError, ConfigErrors},
+    endpoint::Settings,
     pipe::Pipe,
     runtime::Runtime,
     storage::{Damage, Recovered, Storage, StorageError, UnreadLines},
@@ -66,7 +65,7 @@ impl Default for NodeLimits {
 /// Collects the configuration of a [`Node`].
 #[doc(alias = "SwarmBuilder")]
 pub struct NodeBuilder {
-    endpoint: EndpointBuilder,
+    endpoint: Settings,
     config: Config,
     limits: NodeLimits,
     storage: Option<Arc<dyn Storage>>,
@@ -80,9 +79,8 @@ pub struct NodeBuilder {
 
 impl NodeBuilder {
     pub(super) fn new(identity: Identity) -> Self {
-        let endpoint = EndpointBuilder::new(identity);
         Self {
-            endpoint,
+            endpoint: Settings::new(identity),
             config: Config::default(),
             limits: NodeLimits::default(),
             storage: None,
@@ -109,7 +107,7 @@ impl NodeBuilder {
     /// decides which peers are admitted. Default: [`ConnectionConfig::default`].
     #[must_use]
     pub fn connection_config(mut self, config: ConnectionConfig) -> Self {
-        self.endpoint = self.endpoint.connection_config(config);
+        self.endpoint.config = config;
         self
     }
 
@@ -119,7 +117,7 @@ impl NodeBuilder {
     /// [`connection_config`](Self::connection_config). Default: none.
     #[must_use]
     pub fn own_handshake(mut self, handshake: OwnHandshake) -> Self {
-        self.endpoint = self.endpoint.own_handshake(handshake);
+        self.endpoint.own_handshake = Some(handshake);
         self
     }
 
@@ -154,7 +152,7 @@ impl NodeBuilder {
     where
         F: Future<Output = io::Result<Pipe>> + Send + 'static,
     {
-        self.endpoint = self.endpoint.dial_with(Arc::new(move |address| Box::pin(dial(address))));
+        self.endpoint.dialer = Some(Arc::new(move |address| Box::pin(dial(address))));
         self
     }
 
@@ -216,24 +214,27 @@ impl NodeBuilder {
         self
     }
 
-    /// Serves the perf protocol; see [`EndpointBuilder::serve_perf`]. Default: none.
+    /// Serves the perf protocol, with which every peer can measure the throughput to and from this node.
+    ///
+    /// Each run can download up to `max_download` bytes, and the number of runs is not limited. So any peer can use up
+    /// the bandwidth. Default: none.
     #[must_use]
     pub fn serve_perf(mut self, max_download: u64) -> Self {
-        self.endpoint = self.endpoint.serve_perf(max_download);
+        self.endpoint.max_perf_download = Some(max_download);
         self
     }
 
     /// Sets the agent version that identify reports. Default: `septa/VERSION`.
     #[must_use]
     pub fn agent_version(mut self, agent_version: &str) -> Self {
-        self.endpoint = self.endpoint.agent_version(agent_version);
+        self.endpoint.agent_version = agent_version.to_owned();
         self
     }
 
     /// Sets the protocol version that identify reports. Some networks ignore peers with another. Default: `ipfs/0.1.0`.
     #[must_use]
     pub fn protocol_version(mut self, version: &str) -> Self {
-        self.endpoint = self.endpoint.protocol_version(version);
+        self.endpoint.protocol_version = version.to_owned();
         self
     }
 
@@ -243,7 +244,7 @@ impl NodeBuilder {
     /// no secret. Default: `/noise`.
     #[must_use]
     pub fn noise_protocol(mut self, name: ProtocolId) -> Self {
-        self.endpoint = self.endpoint.noise_protocol(name);
+        self.endpoint.noise_protocol = name;
         self
     }
 
@@ -253,7 +254,7 @@ impl NodeBuilder {
     #[must_use]
     #[doc(alias("pnet", "psk", "PrivateNetwork"))]
     pub fn swarm_key(mut self, key: SwarmKey) -> Self {
-        self.endpoint = self.endpoint.swarm_key(key);
+        self.endpoint.swarm_key = Some(key);
         self
     }
 
@@ -262,7 +263,7 @@ impl NodeBuilder {
     /// TLS moves bulk data faster between processors with AES instructions. Default: none.
     #[must_use]
     pub fn dial_security(mut self, security: DialSecurity) -> Self {
-        self.endpoint = self.endpoint.dial_security(security);
+        self.endpoint.dial_security = Some(security);
         self
     }
 
@@ -272,7 +273,7 @@ impl NodeBuilder {
     /// algorithm, and the node reports one [`Event::Failing`](super::Event::Failing). Default: none.
     #[must_use]
     pub fn congestion(mut self, congestion: Congestion) -> Self {
-        self.endpoint = self.endpoint.congestion(congestion);
+        self.endpoint.congestion = Some(congestion);
         self
     }
 
@@ -286,18 +287,18 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node speaks TLS as well as Noise; see [`EndpointBuilder::tls`]. Default: true.
+    /// Sets whether the node speaks TLS as well as Noise. Without it, listeners accept only Noise. Default: true.
     #[must_use]
     pub fn tls(mut self, is_enabled: bool) -> Self {
-        self.endpoint = self.endpoint.tls(is_enabled);
+        self.endpoint.has_tls = is_enabled;
         self
     }
 
-    /// Sets whether the node speaks QUIC as well as TCP; see [`EndpointBuilder::quic`]. Default: true.
+    /// Sets whether the node speaks QUIC as well as TCP. QUIC also needs [TLS](Self::tls). Default: true.
     #[cfg(feature = "quic")]
     #[must_use]
     pub fn quic(mut self, is_enabled: bool) -> Self {
-        self.endpoint = self.endpoint.quic(is_enabled);
+        self.endpoint.has_quic = Some(is_enabled);
         self
     }
 
@@ -305,7 +306,7 @@ impl NodeBuilder {
     /// Default: [`websocket::Config::default`].
     #[must_use]
     pub fn websocket(mut self, config: websocket::Config) -> Self {
-        self.endpoint = self.endpoint.websocket(config);
+        self.endpoint.websocket = config;
         self
     }
 
@@ -313,7 +314,7 @@ impl NodeBuilder {
     #[cfg(feature = "wss")]
     #[must_use]
     pub fn websocket_certificate(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.endpoint = self.endpoint.websocket_certificate(chain, key);
+        self.endpoint.system_tls = websocket::SystemTls::with_certificate(chain, key);
         self
     }
 
@@ -321,16 +322,17 @@ impl NodeBuilder {
     #[must_use]
     #[doc(alias = "CryptoProvider")]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
-        self.endpoint = self.endpoint.provider(provider);
+        self.endpoint.provider = Some(provider);
         self
     }
 
-    /// Passes the keys of every connection to `log`; see [`EndpointBuilder::dangerous_key_log`].
+    /// Passes the keys of every connection to `log`; see [`KeyLog`].
     ///
-    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. Default: none.
+    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. The node then speaks only
+    /// Noise. Default: none.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
-        self.endpoint = self.endpoint.dangerous_key_log(log);
+        self.endpoint.key_log = Some(log);
         self
     }
 
@@ -385,41 +387,40 @@ impl NodeBuilder {
         prepared.unwrap_or(Err(StorageError::Interrupted.into())).map(|prepared| prepared.start(setup))
     }
 
-    /// The settings that would go around the closure of [`dial_with`](Self::dial_with).
-    fn bypasses(&self) -> Vec<ConfigError> {
-        let settings = [
-            ("quic", self.endpoint.asks_for_quic()),
+    fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        self.endpoint.check(&mut check);
+        check.include(self.config.validate());
+        self.limits.check(&mut check);
+        if let Err(error) = self.nat.validate() {
+            check.add(&error);
+        }
+
+        let bypasses = [
+            ("quic", self.endpoint.has_quic == Some(true)),
             ("hole_punching", self.hole_punching == Some(true)),
             ("port_mapping", self.port_mapping),
             ("transport_fallback", self.transport_fallback.is_some()),
         ];
-        let asked = settings.into_iter().filter(|(_, is_asked)| *is_asked && self.endpoint.has_dialer());
-        asked.map(|(name, _)| ConfigError::BypassesDialer { name }).collect()
+        for (name, is_asked) in bypasses {
+            check.require(
+                !is_asked || self.endpoint.dialer.is_none(),
+                format_args!("{name} would go around the closure of dial_with; remove one of the two"),
+            );
+        }
+        check.finish()
     }
 
     fn prepare(mut self, runtime: Arc<dyn Runtime>) -> Result<Prepared, BuildError> {
-        let bypasses = self.bypasses();
-        let has_dialer = self.endpoint.has_dialer();
+        self.validate()?;
+        let has_dialer = self.endpoint.dialer.is_some();
         let runtime = if has_dialer { Arc::new(Confined(runtime)) } else { runtime };
         self.nat.hole_punching = self.hole_punching.unwrap_or(!has_dialer);
 
-        let config = self.config;
         let limits = self.limits;
-        // The core alone limits the number of connections.
-        let endpoint = self.endpoint.limits(Limits { max_connections: usize::MAX, ..Limits::default() });
-        let mut check = endpoint.check();
-        check.include(config.validate().map_err(ConfigError::Node).err());
-        limits.check(&mut check);
-        check.include(self.nat.validate().map_err(ConfigError::Relays).err());
-        for bypass in bypasses {
-            check.include(Some(bypass));
-        }
-        check.finish(ConfigErrors)?;
-
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
-        let endpoint = endpoint.build(runtime.clone())?;
-        let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
-        let endpoint = endpoint.into_inner();
+        let endpoint = self.endpoint.build(runtime.clone());
+        let (mut core, recollection) = restore(self.config, endpoint.credentials.peer_id(), &*runtime, recovered)?;
         core.set_dialable(endpoint.dialable());
         if has_dialer {
             core.delegate_names();
@@ -499,14 +500,13 @@ pub struct Recollection {
 
 fn restore(
     config: Config,
-    endpoint: &Endpoint,
+    local: PeerId,
     runtime: &dyn Runtime,
     Recovered { snapshot, damage }: Recovered,
-) -> Result<(Core, Recollection), ConfigErrors> {
+) -> Result<(Core, Recollection), InvalidConfig> {
     let now = runtime.now();
     let wall = wall_time_of(runtime);
-    let restored = Core::restored(config, endpoint.peer_id(), now, runtime.seed(), snapshot, wall);
-    let (core, restored) = restored.map_err(|errors| ConfigErrors(ConfigError::Node(errors).into()))?;
+    let (core, restored) = Core::restored(config, local, now, runtime.seed(), snapshot, wall)?;
     let Damage { set_aside, why, unread } = match damage {
         Some(damage) => damage,
         None => return Ok((core, Recollection { restored, ..Recollection::default() })),
@@ -515,26 +515,40 @@ fn restore(
 }
 
 impl NodeLimits {
-    fn check(&self, check: &mut Checker<ConfigError>) {
-        let zero = |name| ConfigError::Zero { name };
+    fn check(&self, check: &mut Checker) {
         let counts = [
             ("max_waiting_streams", self.max_waiting_streams),
             ("max_waiting_streams_per_connection", self.max_waiting_streams_per_connection),
             ("max_waiting_handshakes", self.max_waiting_handshakes),
         ];
-        check.nonzero(counts, zero);
-        check.nonzero([("store_interval", self.store_interval)], zero);
+        check.nonzero(counts);
+        check.nonzero([("store_interval", self.store_interval)]);
     }
 }
 
 impl fmt::Debug for NodeBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let endpoint = &self.endpoint;
         f.debug_struct("NodeBuilder")
-            .field("endpoint", &self.endpoint)
+            .field("identity", &endpoint.identity)
+            .field("connection_config", &endpoint.config)
+            .field("own_handshake", &endpoint.own_handshake)
+            .field("dial_security", &endpoint.dial_security)
+            .field("congestion", &endpoint.congestion)
+            .field("tls", &endpoint.has_tls)
+            .field("quic", &endpoint.has_quic.unwrap_or(endpoint.dialer.is_none()))
+            .field("websocket", &endpoint.websocket)
+            .field("serve_perf", &endpoint.max_perf_download)
+            .field("agent_version", &endpoint.agent_version)
+            .field("protocol_version", &endpoint.protocol_version)
+            .field("noise_protocol", &endpoint.noise_protocol)
+            .field("swarm_key", &endpoint.swarm_key)
+            .field("provider", &endpoint.provider.as_ref().map(|_| ..))
+            .field("dangerous_key_log", &endpoint.key_log.as_ref().map(|_| ..))
             .field("config", &self.config)
             .field("limits", &self.limits)
             .field("nat", &self.nat)
-            .field("hole_punching", &self.hole_punching.unwrap_or(!self.endpoint.has_dialer()))
+            .field("hole_punching", &self.hole_punching.unwrap_or(endpoint.dialer.is_none()))
             .field("port_mapping", &self.port_mapping)
             .field("transport_fallback", &self.transport_fallback)
             .field("storage", &self.storage.as_ref().map(|_| ..))

@@ -7,6 +7,7 @@ use septa_core::{
 use super::Node;
 use crate::{connection::Wire, pipe::Pipe};
 
+/// # Connections over other transports
 impl Node {
     /// Admits an inbound connection on a stream that the application has accepted. Returns before its handshake.
     ///

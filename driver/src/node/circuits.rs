@@ -1,18 +1,23 @@
 //! What NAT traversal needs of a node: connections over circuits, shared ports and the announced addresses.
 
+use std::sync::Arc;
+
 use septa_core::{
-    Identity, PeerId,
+    PeerId,
     node::{AttemptId, Circuit, DialFailure},
     services::Traversal,
 };
 
 use super::Node;
-use crate::{connection::Wire, endpoint::EndpointBuilder};
+use crate::{
+    connection::Wire,
+    endpoint::{Endpoint, Settings},
+};
 
 impl Node {
-    /// Configures an endpoint with a new identity in the network of this node, for a dial-back.
-    pub(crate) fn guest_endpoint(&self) -> EndpointBuilder {
-        EndpointBuilder::new(Identity::generate(self.runtime().seed())).in_network_of(&self.shared.endpoint)
+    /// Creates an endpoint with a new identity in the network of this node, for a dial-back.
+    pub(crate) fn guest_endpoint(&self) -> Arc<Endpoint> {
+        Settings::for_guest_of(&self.shared.endpoint).build(self.runtime().clone())
     }
 
     /// Sets up a connection on a circuit that an attempt has asked for, if it is still wanted.

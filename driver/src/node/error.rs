@@ -11,7 +11,7 @@ use septa_core::{
 };
 
 use crate::{
-    error::{ConfigErrors, OpenStreamError, transport_advice},
+    error::{OpenStreamError, transport_advice},
     storage::StorageError,
 };
 
@@ -54,7 +54,7 @@ impl fmt::Display for ShutdownError {
 pub enum BuildError {
     /// The configuration is invalid.
     #[error(transparent)]
-    Config(#[from] ConfigErrors),
+    Config(#[from] septa_core::InvalidConfig),
     /// The storage could not be read.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -8,6 +8,7 @@ use std::{
 use super::{Node, shared::NodeShared};
 use crate::storage::StorageError;
 
+/// # Storage
 impl Node {
     /// Stores the address book and the bans at once, and waits until the storage has them.
     ///

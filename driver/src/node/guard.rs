@@ -17,6 +17,7 @@ pub struct NodeGuard(Arc<Ending>);
 #[derive(Debug)]
 struct Ending(Node);
 
+/// # Shutting down on drop
 impl Node {
     /// Ties the node to the returned handle: it shuts down when the last clone of the handle is dropped.
     ///

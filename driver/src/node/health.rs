@@ -10,7 +10,7 @@ use septa_core::{
 use serde::Serialize;
 
 use super::Node;
-use crate::endpoint::{EndpointStats, Listener};
+use crate::endpoint::Listener;
 
 /// Time from which a running store counts as trouble. Reveals a disk that hangs.
 pub const MAX_STORE_TIME: Duration = Duration::from_secs(30);
@@ -40,8 +40,8 @@ pub struct Health {
     pub panicked_tasks: u64,
     /// The limits that are nearly reached. They do not affect `is_healthy`.
     pub limits_near: Vec<LimitNear>,
-    /// Number of protocols and addresses that peers are not told of: see
-    /// [`EndpointStats::unannounced`].
+    /// Number of protocols and addresses that are not announced, because peers read only about 60,000 bytes and 256
+    /// addresses of an identify message. These protocols are still served.
     pub unannounced: usize,
     /// Two relays see different ports for one port of this node, so most hole punches fail. It does not affect
     /// `is_healthy`.
@@ -65,11 +65,13 @@ pub struct ListenerHealth {
     pub error: Option<String>,
 }
 
+/// # Health and statistics
 impl Node {
     /// Reports whether the node works, and what is wrong if it does not.
     pub fn health(&self) -> Health {
         let now = self.shared.now();
-        let EndpointStats { panicked_tasks, unannounced, .. } = self.shared.endpoint.stats();
+        let panicked_tasks = self.shared.endpoint.tasks.panicked();
+        let unannounced = self.shared.endpoint.unannounced();
         let unread = self.recollection.set_aside.as_ref().map(|(_, why)| why.clone());
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
         let symmetric_nat = self.is_behind_symmetric_nat();
@@ -85,7 +87,7 @@ impl Node {
                 && storage_error.is_none()
                 && storing_for.is_none_or(|time| time < MAX_STORE_TIME)
                 && panicked_tasks == 0
-                && state.listeners.iter().all(|listener| listener.is_listening() && listener.trouble().is_none());
+                && state.listeners.iter().all(|listener| listener.is_listening() && listener.error().is_none());
             let event_loop_lag = state.lag.worst(now).max(late_now.unwrap_or_default());
             let limits_near = state.core.limits_near();
             Health {
@@ -158,10 +160,10 @@ impl ListenerHealth {
     /// One for each address of the listener.
     fn of(listener: &Listener, certificate_error: Option<&str>) -> Vec<Self> {
         let is_listening = listener.is_listening();
-        let trouble = listener.trouble();
+        let accept_error = listener.error();
         let error = |addr: &Multiaddr| {
             let has_tls = addr.transport() == Some(Transport::SecureWebSocket);
-            trouble.as_deref().or(certificate_error.filter(|_| has_tls)).map(str::to_owned)
+            accept_error.as_deref().or(certificate_error.filter(|_| has_tls)).map(str::to_owned)
         };
         listener.addrs().iter().map(|addr| Self { addr: addr.to_string(), is_listening, error: error(addr) }).collect()
     }

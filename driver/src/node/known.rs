@@ -7,6 +7,7 @@ use septa_core::{
 
 use super::{Node, persister::wall_time};
 
+/// # Known peers
 impl Node {
     /// The peers with an open connection that is not closing, in the order of their IDs.
     ///

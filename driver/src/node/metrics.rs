@@ -10,6 +10,7 @@ use septa_core::{
 use super::{Health, Node};
 use crate::metrics::{Metrics, Source, Sources, Value};
 
+/// # Metrics
 impl Node {
     /// Returns the current numbers of the node, its connections, and everything that runs on it.
     ///

@@ -55,10 +55,7 @@ pub use septa_core::node::{
     EventKind, FailedAttempt, Intent, KeepError, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState,
     PeerTotals, Provenance, Rate, Scope, Undelivered, UndeliveredCause, WallTime,
 };
-use septa_core::{
-    Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, multiaddr::Transport, node::Node as Core,
-    trace::Propagator,
-};
+use septa_core::{Identity, Instant, PeerId, ProtocolId, PublicKey, node::Node as Core, trace::Propagator};
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
@@ -68,8 +65,7 @@ pub(crate) use self::{
 };
 use crate::{
     connection::{Connection, Stream},
-    endpoint::listen,
-    error::{ListenError, OpenStreamError},
+    error::OpenStreamError,
     lease::Lease,
     runtime::Runtime,
 };
@@ -115,6 +111,7 @@ pub struct Node {
     pub(crate) lease: Lease,
 }
 
+/// # Identity, connections and events
 impl Node {
     /// Starts configuring a node that proves `identity` to its peers.
     pub fn builder(identity: Identity) -> NodeBuilder {
@@ -160,97 +157,10 @@ impl Node {
         &self.recollection
     }
 
-    /// Listens on `/ip4/../tcp/..` or `/ip6/../tcp/..`; port 0 selects a free port.
-    ///
-    /// The same goes for QUIC and WebSocket. Plain TCP, `/ws` and `/tls/ws` can share a port: call this for each.
-    ///
-    /// Returns the address with its actual port and this node's peer ID. From then on connections are accepted, until
-    /// the node is shut down or [`stop_listening`](Self::stop_listening) is called.
-    ///
-    /// # Errors
-    /// The address is unsuitable or in use, or the node was shut down. No listener was started.
-    #[doc(hidden)]
-    pub async fn listen(&self, addr: &Multiaddr) -> Result<Multiaddr, ListenError> {
-        if let Some(local) = self.share_listener(addr)? {
-            self.shared_listener_changed();
-            return Ok(self.with_peer(local));
-        }
-        let listener = listen(&self.shared.endpoint, addr, Some(self.shared.clone())).await?;
-        let local = listener.local_addr();
-        // If the node was shut down, the listener is dropped here, without a lock. So are those whose task has ended.
-        let mut listener = Some(listener);
-        let ended = self.shared.update_and_wake(|state, _| {
-            if state.is_shutting_down() {
-                return Err(ListenError::ShutDown);
-            }
-            let ended: Vec<_> = state.listeners.extract_if(.., |listener| !listener.is_listening()).collect();
-            state.listeners.extend(listener.take());
-            Ok(ended)
-        });
-        drop(ended?);
-        self.tell_nat_listeners();
-        Ok(self.with_peer(local))
-    }
-
-    /// Adds a transport to the TCP socket that is bound to the same IP and port, if there is one.
-    fn share_listener(&self, addr: &Multiaddr) -> Result<Option<Multiaddr>, ListenError> {
-        let (transport, socket) = self.shared.endpoint.check_listen(addr)?;
-        let can_share =
-            |(other, at)| at == socket && other != transport && ![other, transport].contains(&Transport::Quic);
-        Ok(self.shared.with_lock(|state| {
-            let mut ports = state.listeners.iter().filter(|it| it.is_listening()).map(|it| it.addrs());
-            let mut addrs = ports.find(|addrs| addrs.iter().filter_map(Multiaddr::socket).all(can_share))?;
-            let local = addr.with_socket(socket)?;
-            addrs.push(local.clone());
-            Some(local)
-        }))
-    }
-
-    fn shared_listener_changed(&self) {
-        self.shared.tell_core_listeners();
-        self.shared.endpoint.identify_changed();
-        self.tell_nat_listeners();
-    }
-
-    /// Stops listening on an address of [`listen_addrs`](Self::listen_addrs).
-    ///
-    /// When this returns, the address is free for another listener. Connections stay open. False if the node did not
-    /// listen on it.
-    #[doc(alias = "remove_listener")]
-    pub fn stop_listening(&self, addr: &Multiaddr) -> bool {
-        let stopped = self.shared.with_lock(|state| {
-            let is_it = |own: &Multiaddr| self.with_peer(own.clone()) == *addr;
-            let index = state.listeners.iter().position(|listener| listener.addrs().iter().any(is_it))?;
-            state.listeners[index].addrs().retain(|own| !is_it(own));
-            let is_unused = state.listeners[index].addrs().is_empty();
-            let removed = if is_unused { Some(state.listeners.remove(index)) } else { None };
-            Some(removed)
-        });
-        match stopped {
-            Some(None) => self.shared_listener_changed(),
-            _ => self.tell_nat_listeners(),
-        }
-        stopped.is_some()
-    }
-
     /// The addresses that identify announces.
     #[cfg(feature = "dht")]
-    pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
+    pub(crate) fn announced_addrs(&self) -> Vec<septa_core::Multiaddr> {
         self.shared.endpoint.announced_addrs()
-    }
-
-    /// The addresses that the node listens on.
-    #[doc(alias = "listeners")]
-    pub fn listen_addrs(&self) -> Vec<Multiaddr> {
-        let addrs: Vec<Multiaddr> = self
-            .shared
-            .with_lock(|state| state.listeners.iter().flat_map(|listener| listener.addrs().clone()).collect());
-        addrs.into_iter().map(|addr| self.with_peer(addr)).collect()
-    }
-
-    fn with_peer(&self, addr: Multiaddr) -> Multiaddr {
-        let without = addr.clone();
-        addr.with_peer(self.peer_id()).unwrap_or(without)
     }
 
     /// Returns an open connection to a peer, if there is one that is to stay.

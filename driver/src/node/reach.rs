@@ -23,6 +23,7 @@ use super::{
 };
 use crate::connection::Connection;
 
+/// # Connecting, disconnecting and banning
 impl Node {
     /// Dials the peer at `address` now, and again after each failure or loss. Returns its ID without waiting.
     ///
@@ -111,7 +112,7 @@ impl Node {
     /// Through a limited relay, the peer is established when hole punching has made a direct connection.
     ///
     /// Returns an existing connection, and joins a dial that is already running. Dropping the future does not stop the
-    /// dial: [`cancel_reconnect`](Self::cancel_reconnect) does.
+    /// dial: [`disconnect`](Self::disconnect) does.
     ///
     /// # Errors
     /// See [`ReachError`].
@@ -194,17 +195,6 @@ impl Node {
                 }
             }
         }
-    }
-
-    /// Stops trying to reach a peer.
-    ///
-    /// Its connections stay open and its intent does not change: a persistent peer is dialed again when it is next
-    /// lost.
-    ///
-    /// # Errors
-    /// The node was shut down.
-    pub fn cancel_reconnect(&self, peer: PeerId) -> Result<(), ShutDown> {
-        self.shared.try_update_and_wake(|state, now| state.core.cancel_reconnect(now, peer))
     }
 
     /// Closes the connections to a peer gracefully and stops dialing it: the peer becomes dormant. Returns immediately.

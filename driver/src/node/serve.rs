@@ -36,6 +36,7 @@ const MAX_ERROR_LEN: usize = 1024;
 
 type Outcome = Result<(), AnyError>;
 
+/// # Serving streams
 impl Node {
     /// Serves a protocol by running `handler` in a task of its own for each stream that a peer opens.
     ///

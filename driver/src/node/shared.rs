@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     connection::{Fetched, Handle, Shared, Wire},
-    endpoint::{EndpointInner, Listener, Origin},
+    endpoint::{Endpoint, Listener, Origin},
     sleep_watch::Lead,
     waiters::{Waiters, Woken},
 };
@@ -37,7 +37,7 @@ use crate::{
 /// connection. Only the task of the node carries out the core's actions, so they happen in the order in which the core
 /// requests them. The lock of `mail` can be taken at any time.
 pub(crate) struct NodeShared {
-    pub(super) endpoint: Arc<EndpointInner>,
+    pub(super) endpoint: Arc<Endpoint>,
     pub(super) incoming: Incoming,
     /// Held while a shutdown changes its stage, which calls the hooks. It is taken before any other lock.
     pub(super) advancing: Mutex<()>,
@@ -99,12 +99,7 @@ struct Mail {
 }
 
 impl NodeShared {
-    pub(super) fn new(
-        endpoint: Arc<EndpointInner>,
-        core: Core,
-        persister: &Persister,
-        limits: super::NodeLimits,
-    ) -> Self {
+    pub(super) fn new(endpoint: Arc<Endpoint>, core: Core, persister: &Persister, limits: super::NodeLimits) -> Self {
         let state = State {
             core,
             connections: BTreeMap::new(),
@@ -198,7 +193,7 @@ impl NodeShared {
         circuit: Option<Circuit>,
         link: impl FnOnce(&mut Core, Instant, Endpoints) -> Option<Link>,
     ) {
-        let Ok(slot) = self.endpoint.reserve() else { return };
+        let Some(slot) = self.endpoint.reserve() else { return };
         let endpoints = socket.ends().endpoints(circuit.map_or(Path::Direct, Path::Relayed));
         let link = self.update_and_wake(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {

@@ -96,6 +96,7 @@ impl State {
     }
 }
 
+/// # Shutting down
 impl Node {
     /// Shuts the node down: finishes the application's work, delivers what was sent, and closes every connection.
     ///
@@ -297,7 +298,7 @@ impl NodeShared {
             self.update_and_wake(|state, now| state.enter_next_stage(now, &mut woken));
             if ended == Stage::Delivering {
                 self.incoming.close();
-                let _ = self.endpoint.begin_shutdown();
+                self.endpoint.begin_shutdown();
             }
         }
         drop(advancing);

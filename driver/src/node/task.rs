@@ -297,7 +297,7 @@ impl Future for NodeTask {
 
 impl Drop for NodeTask {
     fn drop(&mut self) {
-        let (listeners, _) = self.node.endpoint.begin_shutdown();
+        let listeners = self.node.endpoint.begin_shutdown();
         for listener in listeners.iter() {
             listener.close();
         }

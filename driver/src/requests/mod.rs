@@ -50,12 +50,12 @@ use septa_core::{
     requests::{Event, OutboundId, Requests as Machine},
 };
 pub use septa_core::{
-    channel::{
-        IntoMessage, Payload, Watermarks,
+    channel::{IntoMessage, Payload, Watermarks},
+    machine::InboundLimits,
+    requests::{
+        CircuitBreaker, Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation,
         rpc::{ClientStats, Config, ServerStats},
     },
-    machine::InboundLimits,
-    requests::{CircuitBreaker, Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation},
 };
 pub use typed::{Responder, TypedRequests};
 
@@ -71,13 +71,13 @@ use crate::{
 /// A request follows its peer until its deadline. It dials, unless the application has disconnected the peer. It is
 /// sent again if the peer has certainly not handled it, as during a restart.
 ///
-/// A peer that is not kept is waited for only once. After a request has waited in vain, later ones fail with their own
-/// dial until the peer connects again. A request without a deadline waits for such a peer for 10 s.
+/// A kept peer is always waited for, and a new peer never. A peer that has been connected is waited for once: after a
+/// request has waited in vain, later ones fail with their own dial until the peer connects again. A request without a
+/// deadline waits for such a peer for 10 s.
 /// [`with_wait_for_ready`](Self::with_wait_for_ready) chooses otherwise.
 ///
-/// A request has also waited in vain if you cancel it after a failed dial. One to a peer without an address has no dial to
-/// fail with, so by default it waits until its deadline. If the peer is shutting down, a request that does not wait dials
-/// once for its successor.
+/// A request has also waited in vain if you cancel it after a failed dial. If the peer is shutting down, a request
+/// that does not wait dials once for its successor.
 ///
 /// A request that was sent ends in doubt at its timeout, even if it was still in the server's queue. Once one has timed out,
 /// those that wait at a limit with less than 5 % of their time left are no longer sent. Over QUIC a crash is silent, so a
@@ -100,6 +100,7 @@ pub struct Requests {
     wait_for_ready: Option<bool>,
 }
 
+/// # Requests of bytes
 impl Node {
     /// Sends and answers requests under a name, with one stream for all requests to a peer.
     ///

@@ -60,6 +60,7 @@ pub struct Responder<R> {
     response: PhantomData<fn(R)>,
 }
 
+/// # Typed requests
 impl Node {
     /// Sends and answers requests of the type `Q`, whose responses have the type `R`.
     ///

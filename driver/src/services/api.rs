@@ -66,14 +66,6 @@ impl Connection {
         shared.wait(|inner| &mut inner.phase, |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err))).await
     }
 
-    /// Sends the peer this node's current identify information. Returns immediately.
-    ///
-    /// [`Endpoint::push_identify`](crate::Endpoint::push_identify) does the same for all peers. False if nothing will
-    /// be sent: the peer does not support identify push, or the connection is closing.
-    pub fn push_identify(&self) -> bool {
-        self.handle().shared().with_services(|services, core| services.push(core)) == Some(true)
-    }
-
     /// Measures the throughput to and from the peer with the perf protocol.
     ///
     /// Sends `upload` bytes and receives `download` bytes on a stream of its own. `progress` is called after each

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId, SignedPeerRecord};
-use septa_driver::{Connection, Endpoint};
+use septa_core::{Identity, Multiaddr, ProtocolId, SignedPeerRecord};
+use septa_driver::{Connection, Node, node::IncomingStreams};
 
 use crate::world::{World, calm, conditions};
 
-fn names(count: usize, len: usize) -> Vec<ProtocolId> {
-    (0..count).map(|number| ProtocolId::new(&format!("/{number:0>len$}")).unwrap()).collect()
+/// Lets bob serve `count` protocols with long names, until the result is dropped.
+fn serve(world: &World, count: usize, len: usize) -> Vec<IncomingStreams> {
+    let name = |number| ProtocolId::new(&format!("/{number:0>len$}")).unwrap();
+    (0..count).map(|number| world.bob.accept(name(number)).unwrap()).collect()
 }
 
 async fn record(connection: &Connection) -> SignedPeerRecord {
@@ -20,20 +22,23 @@ fn all_protocols_and_the_record_arrive_however_many_there_are() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, listener) = world.connected().await;
+            drop(world.take_streams());
+            let (near, far) = world.connected().await;
+            let mut served = Vec::new();
             for count in [50, 500, 1000] {
-                world.bob.serve(names(count, 40));
+                served.clear();
+                served = serve(&world, count, 40);
                 let answer = near.identify().await.unwrap();
                 assert_eq!(answer.info.protocols.len(), 3 + count, "{conditions:?}");
-                assert_eq!(answer.peer_record.valid().unwrap().addrs(), [listener.local_addr()]);
+                assert_eq!(answer.peer_record.valid().unwrap().addrs(), [world.bob_addr()]);
                 let pushed = near.remote_identify().unwrap();
                 assert_eq!(pushed.info().protocols.len(), 3 + count);
             }
-            assert_eq!(world.bob.stats().unannounced, 0);
+            assert_eq!(world.bob.health().unannounced, 0);
             // A push takes as many messages.
             world.simulation.sleep(Duration::from_secs(2)).await;
             let revision = near.remote_identify().unwrap().revision();
-            world.bob.serve(names(999, 40));
+            served.pop();
             let pushed = near.remote_identify_after(revision).await.unwrap();
             assert_eq!((pushed.info().protocols.len(), pushed.addrs().len()), (1002, 1));
             drop(far);
@@ -46,20 +51,21 @@ fn all_protocols_and_the_record_arrive_however_many_there_are() {
 fn what_peers_would_not_read_is_counted_and_served_all_the_same() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
-        let most = names(500, 200);
-        world.bob.serve(most.clone());
+        let (near, _far) = world.connected().await;
+        drop(world.take_streams());
+        let served = serve(&world, 500, 200);
         let answer = near.identify().await.unwrap();
-        let unannounced = world.bob.stats().unannounced;
+        let unannounced = world.bob.health().unannounced;
         assert!(unannounced > 0);
         assert_eq!(answer.info.protocols.len() + unannounced, 503);
         assert!(answer.peer_record.valid().is_some());
-        let untold = most.iter().find(|name| !answer.info.protocols.contains(name)).unwrap();
+        let untold =
+            served.iter().map(IncomingStreams::protocol).find(|name| !answer.info.protocols.contains(name)).unwrap();
         near.open_stream(std::slice::from_ref(untold)).await.unwrap().negotiated().await.unwrap();
 
-        world.bob.serve([]);
+        drop(served);
         near.identify().await.unwrap();
-        assert_eq!(world.bob.stats().unannounced, 0);
+        assert_eq!(world.bob.health().unannounced, 0);
     });
     world.end();
 }
@@ -69,16 +75,14 @@ fn what_peers_would_not_read_is_counted_and_served_all_the_same() {
 fn peers_on_different_interfaces_get_the_same_record() {
     let world = World::new(calm());
     world.run(async {
-        let listener = world.bob.listen(&"/ip4/0.0.0.0/tcp/4001".parse().unwrap()).await.unwrap();
-        let neighbour =
-            Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(world.bob.runtime().clone()).unwrap();
+        world.bob.bind("/ip4/0.0.0.0/tcp/4001").await.unwrap();
+        let named = |addr: &Multiaddr| addr.clone().with_peer(world.bob.peer_id()).unwrap();
+        let neighbour = Node::builder(Identity::from_ed25519_seed([3; 32])).build(world.bob.runtime().clone()).unwrap();
         let inside: Multiaddr = "/ip4/127.0.0.1/tcp/4001".parse().unwrap();
-        let far = world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
+        let far = world.alice.connect_to(&named(&world.bob_addr())).await.unwrap();
         let first = record(&far).await;
         assert_eq!(first.addrs(), [world.bob_addr()]);
-        let near = neighbour.connect(&inside, ExpectedPeer::Any).await.unwrap();
-        // Held, as those that were not accepted end with their listener.
-        let _accepted = [listener.accept().await.unwrap(), listener.accept().await.unwrap()];
+        let near = neighbour.connect_to(&named(&inside)).await.unwrap();
         let both = record(&near).await;
         assert_eq!(both.addrs(), [world.bob_addr(), inside.clone()]);
         assert!(both.is_newer_than(&first));
@@ -93,13 +97,12 @@ fn peers_on_different_interfaces_get_the_same_record() {
         world.simulation.sleep(Duration::from_secs(4000)).await;
         assert_eq!(record(&far).await, both);
         // The same addresses in another order are the same.
-        let second = world.bob.listen(&"/ip4/10.0.0.2/tcp/4000".parse().unwrap()).await.unwrap();
+        world.bob.bind("/ip4/10.0.0.2/tcp/4000").await.unwrap();
         let three = record(&far).await;
-        drop(listener);
-        let _again = world.bob.listen(&"/ip4/0.0.0.0/tcp/4001".parse().unwrap()).await.unwrap();
+        assert!(world.bob.stop_listening(&world.bob.listen_addrs()[0]));
+        world.bob.bind("/ip4/0.0.0.0/tcp/4001").await.unwrap();
         assert_eq!(record(&near).await, three);
-        drop(second);
-        neighbour.shutdown(Duration::from_secs(20)).await;
+        let _losses = neighbour.shutdown_gracefully(Duration::from_secs(20)).await;
     });
     world.end();
 }

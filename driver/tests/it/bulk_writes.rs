@@ -27,10 +27,10 @@ fn slow_line() -> World {
     World::new(Conditions { link, ..calm() })
 }
 
-async fn open(near: &Connection, far: &Connection) -> (Stream, Stream) {
+async fn open(world: &World, near: &Connection) -> (Stream, Stream) {
     let mut stream = near.open_stream(&[ECHO]).await.unwrap();
     stream.negotiated().await.unwrap();
-    (stream, far.accept_stream().await.unwrap())
+    (stream, world.accept().await)
 }
 
 fn flood(world: &World, mut stream: Stream, len: usize) {
@@ -54,10 +54,10 @@ fn drain(world: &World, mut stream: Stream) -> Arc<AtomicUsize> {
 fn shares(writers: &[(Priority, usize)]) -> (Vec<usize>, usize) {
     let world = slow_line();
     let outcome = world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut received = Vec::new();
         for (priority, len) in writers {
-            let (mut stream, inbound) = open(&near, &far).await;
+            let (mut stream, inbound) = open(&world, &near).await;
             stream.set_priority(*priority);
             flood(&world, stream, *len);
             received.push(drain(&world, inbound));
@@ -100,8 +100,8 @@ fn priorities_hold_for_large_writes() {
 }
 
 /// Opens a stream whose write waits behind that of a flooded stream, and is then abandoned.
-async fn abandoned(near: &Connection, far: &Connection) -> (Stream, Stream) {
-    let (mut stream, inbound) = open(near, far).await;
+async fn abandoned(world: &World, near: &Connection) -> (Stream, Stream) {
+    let (mut stream, inbound) = open(world, near).await;
     while let Some(written) = stream.write(&DATA[..LARGE]).now_or_never() {
         written.unwrap();
     }
@@ -112,16 +112,16 @@ async fn abandoned(near: &Connection, far: &Connection) -> (Stream, Stream) {
 fn writes_that_are_cancelled_or_unread_do_not_stop_the_others() {
     let world = slow_line();
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        let (stream, inbound) = open(&near, &far).await;
+        let (near, _far) = world.connected().await;
+        let (stream, inbound) = open(&world, &near).await;
         flood(&world, stream, LARGE);
         let received = drain(&world, inbound);
-        let (stream, _unread) = open(&near, &far).await;
+        let (stream, _unread) = open(&world, &near).await;
         flood(&world, stream, LARGE);
         let mut kept = Vec::new();
         for _ in 0..5 {
-            kept.push(abandoned(&near, &far).await);
-            drop(abandoned(&near, &far).await);
+            kept.push(abandoned(&world, &near).await);
+            drop(abandoned(&world, &near).await);
         }
         world.simulation.sleep(Duration::from_secs(2)).await;
         received.store(0, Relaxed);
@@ -136,8 +136,8 @@ fn a_write_that_waits_for_its_turn_learns_of_a_reset_at_once() {
     let link = LinkOptions { bandwidth: Some(20_000), capacity: KIB, ..LinkOptions::default() };
     let world = World::new(Conditions { link, ..calm() });
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        let ((mut first, _kept), (mut second, mut inbound)) = (open(&near, &far).await, open(&near, &far).await);
+        let (near, _far) = world.connected().await;
+        let ((mut first, _kept), (mut second, mut inbound)) = (open(&world, &near).await, open(&world, &near).await);
         first.write_all(&DATA[..4 * LARGE]).await.unwrap();
         assert!(second.write(&DATA[..LARGE]).now_or_never().is_none());
         let before = world.simulation.now();
@@ -154,8 +154,8 @@ fn large_writes_arrive_whole_across_renewals_of_the_key() {
     let world =
         World::with(calm(), |alice| alice.connection_config(config).dial_security(DialSecurity::Tls), |bob| bob);
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        let (mut stream, mut inbound) = open(&near, &far).await;
+        let (near, _far) = world.connected().await;
+        let (mut stream, mut inbound) = open(&world, &near).await;
         for skipped in 0..8 {
             let (sent, mut received) = (pattern(LARGE + skipped).split_off(skipped), vec![0; LARGE]);
             stream.write_all(&sent).await.unwrap();

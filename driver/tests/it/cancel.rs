@@ -8,7 +8,6 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::ExpectedPeer;
 
 use crate::world::{ECHO, OTHER, World, calm, pattern, read_to_end};
 
@@ -45,20 +44,17 @@ impl<F: Future> Future for Polled<F> {
 }
 
 #[test]
-fn a_dropped_connect_leaves_nothing() {
+fn a_dropped_connect_leaves_nothing_after_a_disconnect() {
     let mut completed = 0;
     for polls in 0..ENOUGH {
         let world = World::new(calm());
         world.run(async {
-            let listener = world.listen().await;
-            let addr = world.bob_addr();
-            let connected = polled(polls, world.alice.connect(&addr, ExpectedPeer::Any)).await;
-            completed += usize::from(connected.is_some());
-            drop(connected);
+            let addr = world.listen().await;
+            completed += usize::from(polled(polls, world.alice.connect_to(&addr)).await.is_some());
+            world.alice.disconnect(world.bob.peer_id()).unwrap();
             world.simulation.sleep(Duration::from_secs(15)).await;
-            assert_eq!((world.alice.stats().live_tasks, world.alice.stats().connections), (0, 0), "{polls}");
-            let (dialed, _) = join(world.alice.connect(&addr, ExpectedPeer::Any), listener.accept()).await;
-            dialed.unwrap();
+            assert_eq!((world.alice.live_tasks(), world.alice.stats().connections), (1, 0), "{polls}");
+            world.connect(&addr).await;
         });
         world.end();
     }
@@ -66,26 +62,18 @@ fn a_dropped_connect_leaves_nothing() {
 }
 
 #[test]
-fn a_dropped_accept_loses_no_connection_and_no_stream() {
+fn a_dropped_accept_loses_no_stream() {
     for polls in 0..4 {
         let world = World::new(calm());
         world.run(async {
-            let listener = world.listen().await;
-            let addr = world.bob_addr();
-            let dial = world.alice.connect(&addr, ExpectedPeer::Any);
-            let (early, near) = join(polled(polls, listener.accept()), dial).await;
-            let near = near.unwrap();
-            let far = match early {
-                Some(accepted) => accepted.unwrap(),
-                None => listener.accept().await.unwrap(),
-            };
+            let (near, _far) = world.connected().await;
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
-            let (early, written) = join(polled(polls, far.accept_stream()), stream.write_all(b"x")).await;
+            let (early, written) = join(polled(polls, world.accept()), stream.write_all(b"x")).await;
             written.unwrap();
             stream.close().await.unwrap();
             let mut inbound = match early {
-                Some(accepted) => accepted.unwrap(),
-                None => far.accept_stream().await.unwrap(),
+                Some(accepted) => accepted,
+                None => world.accept().await,
             };
             assert_eq!(read_to_end(&mut inbound).await.unwrap(), b"x");
         });
@@ -98,15 +86,15 @@ fn a_dropped_open_gives_the_stream_up() {
     for polls in 0..6 {
         let world = World::new(calm());
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             for _ in 0..300 {
                 // More than the limit of streams, so that a leak would block the next one.
                 drop(polled(polls, near.open_stream(&[OTHER, ECHO])).await);
-                while let Some(Ok(stream)) = polled(1, far.accept_stream()).await {
+                while let Some(stream) = polled(1, world.accept()).await {
                     drop(stream);
                 }
             }
-            world.serve_echo(far);
+            world.serve_echo();
             let mut stream = near.open_stream(&[OTHER, ECHO]).await.unwrap();
             stream.write_all(b"x").await.unwrap();
             stream.close().await.unwrap();
@@ -121,7 +109,7 @@ fn dropped_reads_and_writes_lose_no_byte() {
     for polls in 1..4 {
         let world = World::new(calm());
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let payload = pattern(700_000);
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             let write = async {
@@ -132,7 +120,7 @@ fn dropped_reads_and_writes_lose_no_byte() {
                 stream.close().await.unwrap();
             };
             let read = async {
-                let mut inbound = far.accept_stream().await.unwrap();
+                let mut inbound = world.accept().await;
                 let mut all = Vec::new();
                 loop {
                     match polled(polls, inbound.read_chunk()).await {
@@ -158,7 +146,7 @@ fn dropped_pings_and_identifies_do_not_block_later_ones() {
     for polls in 0..12 {
         let world = World::new(calm());
         world.run(async {
-            let (near, _far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             for _ in 0..30 {
                 let _ = polled(polls, near.ping()).await;
                 let _ = polled(polls, near.identify()).await;
@@ -176,7 +164,7 @@ fn a_dropped_wait_for_the_end_can_be_repeated() {
     for polls in 0..2 {
         let world = World::new(calm());
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             let _ = polled(polls, far.closed()).await;
             near.close(3);
             assert_eq!(far.closed().await, septa_driver::CloseReason::Remote { code: 3 });

@@ -4,24 +4,24 @@ use std::{assert_matches, future::poll_fn, io, sync::Arc, time::Duration};
 
 use futures_util::future::join;
 use septa_core::{
-    ExpectedPeer, Identity, Multiaddr,
+    Identity, Multiaddr,
     connection::{Config, DenyReason, DialSecurity, HandshakeMode, HandshakeRefusal, Layer},
 };
 use septa_driver::{
-    AcceptError, CloseReason, ConnectError, Endpoint, ListenError, Node, OpenStreamError, ReadError, RefuseReason,
+    CloseReason, ListenError, Node, RefuseReason,
     node::{DialFailure, Event, EventFilter, EventKind, ReachError},
 };
 
 use crate::{
     faulty::{Faults, Faulty, fail},
     node::Nodes,
-    world::{ECHO, World, calm},
+    world::{ECHO, World, calm, next_connection},
 };
 
-/// An endpoint on a host that fails when it is told to.
-fn carol(world: &World) -> (Endpoint, Arc<Faults>) {
+/// A node on a host that fails when it is told to.
+fn carol(world: &World) -> (Node, Arc<Faults>) {
     let (host, faults) = Faulty::around(&world.simulation.host("carol"));
-    (Endpoint::builder(Identity::from_ed25519_seed([3; 32])).serve([ECHO]).build(host).unwrap(), faults)
+    (Node::builder(Identity::from_ed25519_seed([3; 32])).build(host).unwrap(), faults)
 }
 
 /// `EMFILE`.
@@ -45,39 +45,35 @@ fn connecting_and_listening_keep_the_cause_of_the_system() {
     world.run(async {
         let system = io::Error::from_raw_os_error;
         fail(&faults.connects, system(TOO_MANY_FILES));
-        let error = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap_err();
-        assert!(
-            matches!(error, ConnectError::Io { .. }) && error.to_string().contains("Too many open files"),
-            "{error}"
-        );
+        let dial = async |addr: &Multiaddr| carol.dial_addr(addr).await.unwrap().failed[0].why.to_string();
+        let error = dial(&world.bob_addr()).await;
+        assert!(error.contains("Too many open files"), "{error}");
         fail(&faults.connects, io::Error::other("the proxy said no"));
-        let error = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap_err();
-        assert_matches!(error, ConnectError::System { .. });
-        assert_eq!(error.to_string(), "cannot connect to 10.0.0.2:4001: the proxy said no");
+        assert_eq!(dial(&world.bob_addr()).await, "the proxy said no");
 
         let name: Multiaddr = "/dns4/nosuch.test/tcp/4001".parse().unwrap();
         let said = "failed to lookup address information: Name or service not known";
         for (said, expected) in [
-            (said, "cannot resolve nosuch.test: Name or service not known"),
+            (said, "Name or service not known"),
             ("Temporary failure in name resolution", "Temporary failure in name resolution"),
             ("Non-recoverable failure in name resolution", "Non-recoverable failure in name resolution"),
         ] {
             fail(&faults.resolves, io::Error::other(said));
-            let error = carol.connect(&name, ExpectedPeer::Any).await.unwrap_err().to_string();
+            let error = dial(&name).await;
             assert!(error.contains(expected), "{error}");
         }
 
         let local = Multiaddr::from_socket_addr((world.simulation.ip(3), 0).into());
         fail(&faults.listens, system(TOO_MANY_FILES));
-        let error = carol.listen(&local).await.unwrap_err();
+        let error = carol.bind(&local).await.unwrap_err();
         assert!(
             matches!(error, ListenError::Io { .. }) && error.to_string().contains("Too many open files"),
             "{error}"
         );
         fail(&faults.listens, io::Error::other("not on a Sunday"));
-        let error = carol.listen(&local).await.unwrap_err();
+        let error = carol.bind(&local).await.unwrap_err();
         assert!(error.to_string().ends_with("not on a Sunday"), "{error}");
-        carol.shutdown(Duration::ZERO).await;
+        let _losses = carol.shutdown_gracefully(Duration::ZERO).await;
     });
     world.end();
 }
@@ -115,15 +111,14 @@ fn aborted_dialers_cost_a_listener_no_pause_and_are_no_error() {
         let aborted = [io::ErrorKind::ConnectionAborted, io::ErrorKind::InvalidInput, io::ErrorKind::ConnectionReset];
         aborted.into_iter().cycle().take(30).for_each(|kind| fail(&faults.accepts, kind.into()));
         fail(&faults.accepts, io::Error::from_raw_os_error(PROTOCOL_ERROR));
-        let listener = carol.listen(&addr).await.unwrap();
+        let mut failures = carol.subscribe(EventFilter::new().kind(EventKind::Failing));
+        let addr = carol.bind(&addr).await.unwrap();
         let before = world.simulation.now();
-        let (near, far) = join(world.alice.connect(&addr, ExpectedPeer::Any), listener.accept()).await;
-        near.unwrap();
-        far.unwrap();
+        world.alice.connect_to(&addr).await.unwrap();
         assert!(faults.accepts.lock().unwrap().is_empty());
         assert_eq!(world.simulation.now(), before);
-        carol.shutdown(Duration::from_secs(1)).await;
-        assert_eq!(listener.accept().await.unwrap_err(), AcceptError::ShutDown);
+        carol.shutdown_gracefully(Duration::from_secs(1)).await.unwrap();
+        assert_eq!(failures.next().await, None);
     });
     world.end();
 }
@@ -136,10 +131,10 @@ fn a_listener_that_is_broken_pauses_whatever_it_says() {
     world.run(async {
         let addr = Multiaddr::from_socket_addr((world.simulation.ip(3), 4001).into());
         (0..=4096).for_each(|_| fail(&faults.accepts, io::ErrorKind::InvalidInput.into()));
-        let listener = carol.listen(&addr).await.unwrap();
-        let error = listener.accept().await.unwrap_err();
-        assert_matches!(error, AcceptError::Io { kind: io::ErrorKind::InvalidInput, .. }, "{error}");
-        carol.shutdown(Duration::from_secs(1)).await;
+        let mut failures = carol.subscribe(EventFilter::new().kind(EventKind::Failing));
+        carol.bind(&addr).await.unwrap();
+        assert_matches!(failures.next().await, Some(Event::Failing { cause, .. }) if cause.contains("invalid input"));
+        let _losses = carol.shutdown_gracefully(Duration::from_secs(1)).await;
     });
     world.end();
 }
@@ -150,10 +145,12 @@ fn a_network_that_fails_is_named_and_a_peer_that_resets_an_idle_connection_has_e
     let world = World::new(calm());
     let (carol, faults) = carol(&world);
     world.run(async {
-        let listener = world.listen().await;
+        let addr = world.listen().await;
         let connect = async || {
-            let near = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
-            let far = listener.accept().await.unwrap();
+            // Until the last connection has ended at both nodes.
+            world.simulation.sleep(Duration::from_secs(60)).await;
+            let (far, near) = join(next_connection(&world.bob), carol.connect_to(&addr)).await;
+            let near = near.unwrap();
             near.ping().await.unwrap();
             far.ping().await.unwrap();
             (near, far)
@@ -172,7 +169,7 @@ fn a_network_that_fails_is_named_and_a_peer_that_resets_an_idle_connection_has_e
         let (near, far) = connect().await;
         world.simulation.reset_connections();
         assert_eq!((near.closed().await, far.closed().await), (CloseReason::Eof, CloseReason::Eof));
-        carol.shutdown(Duration::from_secs(1)).await;
+        let _losses = carol.shutdown_gracefully(Duration::from_secs(1)).await;
     });
     world.end();
 }
@@ -183,7 +180,7 @@ fn another_peer_than_the_expected_one_is_named_with_its_address() {
     let [alice, bob] = [0, 1].map(|number| nodes.nodes[number].clone());
     let expected = Identity::from_ed25519_seed([77; 32]).peer_id();
     nodes.run(async {
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         let addr = nodes.addr(1).with_peer(expected).unwrap();
         let error = alice.connect_to(&addr).await.unwrap_err().to_string();
         let found = bob.peer_id();
@@ -210,18 +207,16 @@ fn a_peer_without_our_handshake_is_refused_within_some_round_trips() {
         );
         world.run(async {
             let before = world.simulation.now();
-            let (near, far, _listener) = world.connected().await;
+            let mut closed = [&world.bob, &world.alice][usize::from(dialer_has_it)]
+                .subscribe(EventFilter::new().kind(EventKind::Closed));
+            let addr = world.listen().await;
             if dialer_has_it {
-                assert_eq!(near.ready().await, Err(unsupported.clone()));
+                world.alice.keep(addr).unwrap();
             } else {
-                let answer = match near.open_stream(&[ECHO]).await {
-                    Ok(mut stream) => stream.read_chunk().await.map(|_| ()),
-                    Err(OpenStreamError::ConnectionLost(reason)) => Err(ReadError::ConnectionLost(reason)),
-                    Err(error) => panic!("{error}"),
-                };
-                assert_matches!(answer, Err(ReadError::ConnectionLost(_) | ReadError::Refused(_)));
-                assert_eq!(far.ready().await, Err(unsupported.clone()));
+                // The listener learns it from the first stream of the application.
+                assert!(world.alice.open(addr, ECHO).await.is_err());
             }
+            assert_matches!(closed.next().await, Some(Event::Closed { reason, .. }) if reason == unsupported);
             let took = world.simulation.now().saturating_duration_since(before);
             assert!(took < Duration::from_millis(100), "{took:?}");
         });
@@ -242,7 +237,7 @@ fn a_node_gives_a_peer_without_our_handshake_up_at_once() {
     );
     let [alice, bob] = [0, 1].map(|number| nodes.nodes[number].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let before = nodes.simulation.now();
         let error = alice.connect_to(&addr).await.unwrap_err();
         let took = nodes.simulation.now().saturating_duration_since(before);
@@ -256,7 +251,7 @@ fn a_handshake_that_fails_is_told_with_the_address() {
     let nodes = Nodes::new(calm(), 2);
     let bob = nodes.nodes[1].clone();
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let mut events = bob.subscribe(EventFilter::new().kind(EventKind::HandshakeFailed));
         let mut socket = nodes.hosts[0].connect(addr.socket_addr().unwrap()).await.unwrap();
         let proposal = b"\x13/multistream/1.0.0\n\x0d/secio/1.0.0\n";
@@ -279,7 +274,7 @@ fn a_dial_tells_another_node_with_the_same_identity_from_the_node_itself() {
         let failures = simulation.block_on(async {
             let mut failures = Vec::new();
             for (node, host) in nodes.iter().zip(1..) {
-                let addr = node.listen(&Multiaddr::from_socket_addr((simulation.ip(host), 4001).into())).await.unwrap();
+                let addr = node.bind(&Multiaddr::from_socket_addr((simulation.ip(host), 4001).into())).await.unwrap();
                 let dialed = nodes[0].dial_addr(&addr.without_peer().unwrap()).await.unwrap();
                 failures.extend(dialed.failed.iter().map(|attempt| attempt.why.clone()));
             }

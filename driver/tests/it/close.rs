@@ -1,12 +1,15 @@
-//! The end of connections and of endpoints.
+//! The end of connections and of nodes.
 
 use std::{assert_matches, io, time::Duration};
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::ExpectedPeer;
-use septa_driver::{AcceptError, CloseReason, ConnectError, ListenError, OpenStreamError};
+use septa_core::{Identity, connection::codes::connection::SHUTDOWN};
+use septa_driver::{
+    CloseReason, ListenError, Node, OpenStreamError,
+    node::{Event, EventFilter, EventKind, Intent, ShutDown},
+};
 
-use crate::world::{ECHO, World, calm, conditions, pattern, read_to_end};
+use crate::world::{ECHO, World, calm, conditions, next_connection, pattern, read_to_end};
 
 #[test]
 fn closing_with_a_megabyte_in_flight_loses_nothing() {
@@ -16,7 +19,7 @@ fn closing_with_a_megabyte_in_flight_loses_nothing() {
         }
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             let payload = pattern(1 << 20);
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             let write = async {
@@ -26,7 +29,7 @@ fn closing_with_a_megabyte_in_flight_loses_nothing() {
                 near.closed().await
             };
             let read = async {
-                let mut inbound = far.accept_stream().await.unwrap();
+                let mut inbound = world.accept().await;
                 inbound.close().await.unwrap();
                 let all = read_to_end(&mut inbound).await.unwrap();
                 (all, far.closed().await)
@@ -40,23 +43,27 @@ fn closing_with_a_megabyte_in_flight_loses_nothing() {
 }
 
 #[test]
-fn dropping_the_last_handle_closes_in_good_order() {
+fn dropping_the_last_handle_closes_gracefully() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let addr = world.listen().await;
+            let carol = Node::builder(Identity::from_ed25519_seed([3; 32]));
+            let carol = carol.build(world.simulation.host("carol")).unwrap();
+            let (far, near) = join(next_connection(&world.bob), carol.connect_to(&addr)).await;
+            let near = near.unwrap();
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             stream.write_all(b"last words").await.unwrap();
             stream.close().await.unwrap();
-            let mut inbound = far.accept_stream().await.unwrap();
+            let mut inbound = world.accept().await;
             inbound.close().await.unwrap();
             // The stream keeps the connection open.
-            drop(near);
+            drop((near, carol));
             assert_eq!(read_to_end(&mut stream).await.unwrap(), b"");
             assert_eq!(read_to_end(&mut inbound).await.unwrap(), b"last words");
             assert_eq!(far.close_reason(), None);
             drop(stream);
-            assert_eq!(far.closed().await, CloseReason::Remote { code: 0 });
+            assert_eq!(far.closed().await, CloseReason::Remote { code: SHUTDOWN });
         });
         world.end();
     }
@@ -67,10 +74,10 @@ fn a_closed_connection_says_so_everywhere() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             let mut open = near.open_stream(&[ECHO]).await.unwrap();
             open.write_all(b"x").await.unwrap();
-            let mut inbound = far.accept_stream().await.unwrap();
+            let mut inbound = world.accept().await;
             let (waiting, ()) = join(far.accept_stream(), async { near.close(9) }).await;
             let reason = CloseReason::Remote { code: 9 };
             assert_eq!(waiting.unwrap_err(), reason);
@@ -92,18 +99,18 @@ fn shutdown_ends_every_task_and_every_method_says_so() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, listener) = world.connected().await;
-            let _stream = near.open_stream(&[ECHO]).await.unwrap();
-            let (_, waiting) = join(world.bob.shutdown(Duration::from_secs(5)), listener.accept()).await;
-            assert_eq!(waiting.unwrap_err(), AcceptError::ShutDown);
-            assert_eq!(world.bob.stats().live_tasks, 0);
+            let (near, far) = world.connected().await;
+            let mut streams = world.take_streams();
+            let (outcome, waiting) = join(world.bob.shutdown_gracefully(Duration::from_secs(5)), streams.next()).await;
+            assert!(outcome.is_ok() && waiting.is_none());
+            assert_eq!(world.bob.live_tasks(), 0);
             assert_eq!(far.closed().await, CloseReason::Local);
-            assert_matches!(near.closed().await, CloseReason::Remote { code: 0x1006 });
-            assert_eq!(listener.accept().await.unwrap_err(), AcceptError::ShutDown);
-            assert_eq!(world.bob.listen(&world.bob_addr()).await.unwrap_err(), ListenError::ShutDown);
-            let dialed = world.bob.connect(&world.bob_addr(), ExpectedPeer::Any).await;
-            assert_eq!(dialed.unwrap_err(), ConnectError::ShutDown);
-            world.bob.shutdown(Duration::from_secs(5)).await;
+            assert_eq!(near.closed().await, CloseReason::Remote { code: SHUTDOWN });
+            assert!(streams.next().await.is_none());
+            assert_eq!(world.bob.bind(world.bob_addr()).await.unwrap_err(), ListenError::ShutDown);
+            assert_eq!(world.bob.dial_addr(&world.bob_addr()).await.unwrap_err(), ShutDown);
+            world.bob.shutdown_gracefully(Duration::from_secs(5)).await.unwrap();
+            world.alice.shutdown_gracefully(Duration::from_secs(5)).await.unwrap();
         });
         assert_eq!(world.simulation.live_tasks(), Vec::<String>::new());
     }
@@ -113,16 +120,16 @@ fn shutdown_ends_every_task_and_every_method_says_so() {
 fn shutdown_cuts_off_what_does_not_end_by_itself() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         world.simulation.cut_network();
         let before = world.simulation.now();
-        world.alice.shutdown(Duration::from_millis(100)).await;
+        let _losses = world.alice.shutdown_gracefully(Duration::from_millis(100)).await;
         assert_eq!(world.simulation.now().saturating_duration_since(before), Duration::from_millis(100));
-        assert_eq!(world.alice.stats().live_tasks, 0);
+        assert_eq!(world.alice.live_tasks(), 0);
         near.closed().await;
     });
     // A cut network and a dead neighbour do not keep the other one from shutting down either.
-    world.run(world.bob.shutdown(Duration::from_secs(5)));
+    let _losses = world.run(world.bob.shutdown_gracefully(Duration::from_secs(5)));
     assert_eq!(world.simulation.live_tasks(), Vec::<String>::new());
 }
 
@@ -130,27 +137,27 @@ fn shutdown_cuts_off_what_does_not_end_by_itself() {
 fn a_dropped_shutdown_goes_on() {
     let world = World::new(calm());
     world.run(async {
-        let (_near, far, _listener) = world.connected().await;
+        let (_near, far) = world.connected().await;
         {
-            let shutdown = world.bob.shutdown(Duration::from_secs(5));
+            let shutdown = world.bob.shutdown_gracefully(Duration::from_secs(5));
             futures_util::pin_mut!(shutdown);
             assert!(futures_util::poll!(shutdown.as_mut()).is_pending());
         }
         assert_eq!(far.closed().await, CloseReason::Local);
-        world.bob.shutdown(Duration::from_secs(5)).await;
-        assert_eq!(world.bob.stats().live_tasks, 0);
+        let _losses = world.bob.shutdown_gracefully(Duration::from_secs(5)).await;
+        assert_eq!(world.bob.live_tasks(), 0);
     });
 }
 
 #[test]
 fn a_greeting_followed_by_an_immediate_close_is_heard() {
     for conditions in conditions(8) {
-        let world = World::with(conditions, |alice| alice.serve([ECHO]), |bob| bob);
+        let world = World::new(conditions);
+        let mut streams = world.alice.accept(ECHO).unwrap();
         world.run(async {
-            let listener = world.listen().await;
-            let addr = world.bob_addr();
+            let addr = world.listen().await;
             let greet = async {
-                let far = listener.accept().await.unwrap();
+                let far = next_connection(&world.bob).await;
                 let mut stream = far.open_stream(&[ECHO]).await.unwrap();
                 stream.write_all(b"welcome").await.unwrap();
                 stream.close().await.unwrap();
@@ -158,11 +165,18 @@ fn a_greeting_followed_by_an_immediate_close_is_heard() {
                 stream
             };
             let hear = async {
-                let near = world.alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
-                let mut inbound = near.accept_stream().await.unwrap();
+                world.alice.add_peer(world.bob.peer_id(), &[addr], Intent::Dormant).unwrap();
+                let mut closed = world.alice.subscribe(EventFilter::new().kind(EventKind::Closed));
+                // The connection can have ended before this call returns.
+                let _ = world.alice.connect(world.bob.peer_id()).await;
+                let mut inbound = streams.next().await.unwrap().stream;
                 let mut greeting = [0; 7];
                 inbound.read_exact(&mut greeting).await.unwrap();
-                assert_eq!((&greeting, near.closed().await), (b"welcome", CloseReason::Remote { code: 4 }));
+                assert_eq!(&greeting, b"welcome");
+                assert_matches!(
+                    closed.next().await,
+                    Some(Event::Closed { reason: CloseReason::Remote { code: 4 }, .. })
+                );
             };
             join(greet, hear).await;
         });

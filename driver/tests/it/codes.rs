@@ -39,7 +39,7 @@ fn failures_that_can_pass_are_retriable_and_the_others_are_not() {
         assert_eq!(class!(alice.connect_to(&to(1)).await), ("connection_refused", true));
         assert_eq!(class!(alice.open_stream(&id, &[ECHO]).await), ("not_connected", true));
         assert_eq!(class!(requests.request(id, "", moment).await), ("not_connected", true));
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         assert_eq!(class!(alice.connect_to(&to(2)).await), ("wrong_peer", false));
         alice.connect_to(&to(1)).await.unwrap();
         let unknown = [ECHO, ProtocolId::from_static("/other")];
@@ -133,7 +133,7 @@ fn a_failed_flush_tells_what_has_become_of_the_messages() {
         assert!(report.contains("could not be sent"), "{report}");
 
         let _unread = bob.channel("a").unwrap();
-        alice.connect_to(&bob.listen(&nodes.addr(1)).await.unwrap()).await.unwrap();
+        alice.connect_to(&bob.bind(&nodes.addr(1)).await.unwrap()).await.unwrap();
         channel.send(bob.peer_id(), "never taken").await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         alice.disconnect(bob.peer_id()).unwrap();

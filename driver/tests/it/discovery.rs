@@ -19,7 +19,7 @@ const SECOND: Duration = Duration::from_secs(1);
 fn listening(conditions: Conditions, count: u8) -> Nodes {
     let world = Nodes::new(conditions, count);
     for node in &world.nodes {
-        world.run(node.listen(&"/ip4/0.0.0.0/tcp/4001".parse().unwrap())).unwrap();
+        world.run(node.bind("/ip4/0.0.0.0/tcp/4001")).unwrap();
     }
     world
 }
@@ -82,7 +82,7 @@ fn a_node_that_reaches_no_peer_says_why_once_and_once_when_that_ends() {
     assert_eq!(only_cause(&mut troubles), expected);
     assert!(world.nodes[0].stats().counters.dials_begun <= 10);
 
-    world.run(world.nodes[1].listen(&world.addr(1))).unwrap();
+    world.run(world.nodes[1].bind(&world.addr(1))).unwrap();
     world.run(world.sleep(600 * SECOND));
     assert_eq!(
         [troubles.try_next(), troubles.try_next()],

@@ -9,13 +9,13 @@ use std::{
 };
 
 use futures_util::future::join;
-use septa_core::{ExpectedPeer, Identity, Instant, Multiaddr, Seed};
+use septa_core::{Identity, Instant, Multiaddr, Seed};
 use septa_driver::{
-    Endpoint, Node,
+    Node,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
 };
 
-use crate::world::{World, calm};
+use crate::world::{World, calm, next_connection};
 
 /// A host whose IPv6 leads nowhere, and whose listeners on `[::]` take IPv4 connections too and call both ends of them
 /// `::ffff:a.b.c.d`.
@@ -91,46 +91,15 @@ fn a_live_ipv4_address_is_tried_second_however_many_dead_ipv6_ones_a_name_has() 
     let world = World::new(calm());
     let name = half_dead(&world);
     let identity = |seed| Identity::from_ed25519_seed([seed; 32]);
-    let endpoint = Endpoint::builder(identity(3)).build(Arc::new(DualStack(world.simulation.host("carol")))).unwrap();
     let node = Node::builder(identity(4)).build(Arc::new(DualStack(world.simulation.host("dave")))).unwrap();
     world.run(async {
-        let _listener = world.listen().await;
+        world.listen().await;
         let second = Duration::from_millis(250)..Duration::from_millis(300);
-        let begun = world.simulation.now();
-        endpoint.connect(&name, ExpectedPeer::Any).await.unwrap();
-        let took = world.simulation.now().saturating_duration_since(begun);
-        assert!(second.contains(&took), "an endpoint took {took:?}");
-
         let begun = world.simulation.now();
         node.connect_to(&name).await.unwrap();
         let took = world.simulation.now().saturating_duration_since(begun);
-        assert!(second.contains(&took), "a node took {took:?}");
-        endpoint.shutdown(Duration::ZERO).await;
+        assert!(second.contains(&took), "{took:?}");
         let _ = node.shutdown_gracefully(Duration::ZERO).await;
-    });
-    world.end();
-}
-
-#[test]
-fn one_free_place_is_enough_for_every_address_of_a_name() {
-    let world = World::new(calm());
-    let name = half_dead(&world);
-    let one = || septa_driver::Limits { max_connections: 1, ..Default::default() };
-    let on = |host| Endpoint::builder(Identity::from_ed25519_seed([3; 32])).limits(one()).build(host).unwrap();
-    let carol = on(world.simulation.host("carol"));
-    let dave = on(Arc::new(DualStack(world.simulation.host("dave"))));
-    world.run(async {
-        let _listener = world.listen().await;
-        // To carol the dead addresses refuse; dave hears nothing from the first one and gives it up.
-        for (endpoint, longest) in [(&carol, Duration::from_millis(100)), (&dave, Duration::from_secs(3))] {
-            let begun = world.simulation.now();
-            let connection = endpoint.connect(&name, ExpectedPeer::Any).await.unwrap();
-            let took = world.simulation.now().saturating_duration_since(begun);
-            assert!(took < longest, "{took:?}");
-            assert_eq!(connection.remote_addr(), world.bob_addr());
-            drop(connection);
-            endpoint.shutdown(Duration::ZERO).await;
-        }
     });
     world.end();
 }
@@ -138,20 +107,15 @@ fn one_free_place_is_enough_for_every_address_of_a_name() {
 #[test]
 fn an_address_that_is_silent_in_its_handshake_gives_its_place_to_the_next() {
     let world = World::new(calm());
-    let (carol_host, dave_host) = (world.simulation.host("carol"), world.simulation.host("dave"));
-    let silent = SocketAddr::new(world.simulation.ip(4), 4001);
+    let carol = world.simulation.host("carol");
+    let silent = SocketAddr::new(world.simulation.ip(3), 4001);
     world.simulation.add_name("bob.example", vec![silent.ip(), world.simulation.ip(2)]);
-    let limits = septa_driver::Limits { max_connections: 1, ..Default::default() };
-    let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).limits(limits).build(carol_host).unwrap();
     world.run(async {
-        let _listener = world.listen().await;
+        world.listen().await;
         // Takes connections and says nothing.
-        let _dave = dave_host.listen(silent).await.unwrap();
+        let _carol = carol.listen(silent).await.unwrap();
         let name = format!("/dns/bob.example/tcp/4001/p2p/{}", world.bob.peer_id()).parse().unwrap();
-        let connection = carol.connect(&name, ExpectedPeer::Any).await.unwrap();
-        assert_eq!(connection.remote_addr(), world.bob_addr());
-        drop(connection);
-        carol.shutdown(Duration::ZERO).await;
+        assert_eq!(world.alice.connect_to(&name).await.unwrap().remote_addr(), world.bob_addr());
     });
     world.end();
 }
@@ -159,17 +123,17 @@ fn an_address_that_is_silent_in_its_handshake_gives_its_place_to_the_next() {
 #[test]
 fn an_ipv4_address_within_ipv6_is_told_to_nobody() {
     let world = World::new(calm());
-    let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32]))
+    let carol = Node::builder(Identity::from_ed25519_seed([3; 32]))
         .build(Arc::new(DualStack(world.simulation.host("carol"))))
         .unwrap();
     world.run(async {
-        let listener = carol.listen(&"/ip6/::/tcp/4001".parse().unwrap()).await.unwrap();
+        carol.bind("/ip6/::/tcp/4001").await.unwrap();
         let ip = world.simulation.ip(3);
         let own = Multiaddr::from_socket_addr((ip, 4001).into());
         // Whoever types it means the IPv4 address as well.
-        let addr: Multiaddr = format!("/ip6/::ffff:{ip}/tcp/4001").parse().unwrap();
-        let (near, far) = join(world.alice.connect(&addr, ExpectedPeer::Any), listener.accept()).await;
-        let (near, far) = (near.unwrap(), far.unwrap());
+        let addr: Multiaddr = format!("/ip6/::ffff:{ip}/tcp/4001/p2p/{}", carol.peer_id()).parse().unwrap();
+        let (far, near) = join(next_connection(&carol), world.alice.connect_to(&addr)).await;
+        let near = near.unwrap();
         assert_eq!((near.remote_addr(), near.local_addr()), (far.local_addr(), far.remote_addr()));
         assert!(far.remote_addr().to_string().starts_with("/ip4/10.0.0.1/tcp/"), "{}", far.remote_addr());
 
@@ -178,7 +142,7 @@ fn an_ipv4_address_within_ipv6_is_told_to_nobody() {
         assert_eq!(received.info.listen_addrs, std::slice::from_ref(&own));
         let septa_core::protocol::identify::ClaimedRecord::Valid(record) = &received.peer_record else { panic!() };
         assert_eq!(record.addrs(), [own]);
-        carol.shutdown(Duration::ZERO).await;
+        let _losses = carol.shutdown_gracefully(Duration::ZERO).await;
     });
     world.end();
 }

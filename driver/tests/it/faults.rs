@@ -12,16 +12,16 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::{ExpectedPeer, Identity};
+use septa_core::Identity;
 use septa_driver::{
-    CloseReason, Endpoint, ReadError,
+    CloseReason, Node, ReadError,
     runtime::{BoxFuture, Runtime, Socket, SocketReader},
 };
 use septa_sim::LinkOptions;
 
 use crate::{
     host::forward,
-    world::{Conditions, ECHO, World, calm, conditions},
+    world::{Conditions, ECHO, World, calm, conditions, next_connection},
 };
 
 #[test]
@@ -29,7 +29,7 @@ fn a_peer_that_died_without_a_word_is_noticed() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             world.simulation.cut_network();
             let before = world.simulation.now();
             let (a, b) = join(near.closed(), far.closed()).await;
@@ -45,7 +45,7 @@ fn a_peer_that_died_without_a_word_is_noticed() {
 fn an_idle_connection_between_living_peers_stays() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         world.simulation.sleep(Duration::from_secs(24 * 3600)).await;
         assert_eq!((near.close_reason(), far.close_reason()), (None, None));
         assert!(near.rtt().is_some());
@@ -58,7 +58,7 @@ fn an_idle_connection_between_living_peers_stays() {
 fn a_network_that_takes_no_bytes_is_a_write_stall() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         stream.negotiated().await.unwrap();
         world.simulation.cut_network();
@@ -81,12 +81,12 @@ fn a_reset_connection_is_lost_for_every_handle() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             // Otherwise the end may come before any frame of the listener, and look like a denial.
             near.ping().await.unwrap();
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             stream.write_all(b"x").await.unwrap();
-            let inbound = far.accept_stream().await.unwrap();
+            let inbound = world.accept().await;
             let reset = async { world.simulation.reset_connections() };
             let (read, ()) = join(stream.read_chunk(), reset).await;
             assert_eq!(read, Err(ReadError::ConnectionLost(CloseReason::Io)));
@@ -104,24 +104,15 @@ fn a_cut_at_any_byte_ends_everything_and_hangs_nothing() {
         let link = LinkOptions { reset_after: Some(cut_at), ..LinkOptions::default() };
         let world = World::new(Conditions { link, seed: cut_at, ..calm() });
         world.run(async {
-            let listener = world.listen().await;
-            let server = async {
-                while let Ok(connection) = listener.accept().await {
-                    world.serve_echo(connection.clone());
-                    connection.closed().await;
-                }
-            };
-            let client = async {
-                let addr = world.bob_addr();
-                let Ok(near) = world.alice.connect(&addr, ExpectedPeer::Any).await else { return };
-                let Ok(mut stream) = near.open_stream(&[ECHO]).await else { return };
-                let _ = stream.write_all(&[0; 5000]).await;
-                let _ = stream.close().await;
-                let mut received = Vec::new();
-                assert!(stream.read_to_end(&mut received).await.is_err(), "{cut_at}");
-                near.closed().await;
-            };
-            futures_util::future::select(Box::pin(server), Box::pin(client)).await;
+            let addr = world.listen().await;
+            world.serve_echo();
+            let Ok(near) = world.alice.connect_to(&addr).await else { return };
+            let Ok(mut stream) = near.open_stream(&[ECHO]).await else { return };
+            let _ = stream.write_all(&[0; 5000]).await;
+            let _ = stream.close().await;
+            let mut received = Vec::new();
+            assert!(stream.read_to_end(&mut received).await.is_err(), "{cut_at}");
+            near.closed().await;
         });
         world.end();
     }
@@ -163,11 +154,11 @@ fn a_task_that_panics_loses_its_connection_and_tells_every_handle() {
     let world = World::new(calm());
     let armed = Arc::new(AtomicBool::new(false));
     let runtime = Arc::new(Sabotaged { host: world.simulation.host("carol"), armed: armed.clone() });
-    let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(runtime).unwrap();
+    let carol = Node::builder(Identity::from_ed25519_seed([3; 32])).build(runtime).unwrap();
     world.run(async {
-        let listener = world.listen().await;
-        let near = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
-        let far = listener.accept().await.unwrap();
+        let addr = world.listen().await;
+        let (far, near) = join(next_connection(&world.bob), carol.connect_to(&addr)).await;
+        let near = near.unwrap();
         near.ping().await.unwrap();
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         let sabotage = async {
@@ -179,7 +170,8 @@ fn a_task_that_panics_loses_its_connection_and_tells_every_handle() {
         assert_eq!(accepted.unwrap_err(), CloseReason::Io);
         assert_eq!(near.closed().await, CloseReason::Io);
         far.closed().await;
-        assert_eq!((carol.stats().panicked_tasks, carol.stats().live_tasks), (1, 0));
+        let _losses = carol.shutdown_gracefully(Duration::ZERO).await;
+        assert_eq!((carol.health().panicked_tasks, carol.live_tasks()), (1, 0));
     });
     world.end();
 }

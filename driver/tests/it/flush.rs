@@ -6,8 +6,8 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
-use septa_core::{ExpectedPeer, Identity};
-use septa_driver::{CloseReason, Connection, Endpoint, Stream, WriteError};
+use septa_core::Identity;
+use septa_driver::{CloseReason, Connection, Node, Stream, WriteError};
 use septa_sim::LinkOptions;
 
 use crate::{
@@ -18,15 +18,14 @@ use crate::{
 /// A stream from a third node, whose socket calls are counted, to bob, who echoes. Nothing is under way.
 pub(crate) async fn counted_stream(world: &World, calls: &Arc<Calls>) -> (Connection, Stream) {
     let runtime = Counting { host: world.simulation.host("carol"), calls: calls.clone() };
-    let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(Arc::new(runtime)).unwrap();
-    let listener = world.listen().await;
-    let connection = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
-    world.serve_echo(listener.accept().await.unwrap());
+    let carol = Node::builder(Identity::from_ed25519_seed([3; 32])).build(Arc::new(runtime)).unwrap();
+    let connection = carol.connect_to(&world.listen().await).await.unwrap();
+    world.serve_echo();
     let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
     stream.write_all(b"hello").await.unwrap();
     stream.read_exact(&mut [0; 5]).await.unwrap();
-    // The first pong is sent only after the application has run.
-    world.simulation.sleep(Duration::from_millis(10)).await;
+    // The first pong is sent only after the application has run, and both nodes identify each other.
+    world.simulation.sleep(Duration::from_millis(100)).await;
     (connection, stream)
 }
 
@@ -154,8 +153,8 @@ fn flushes_of_several_streams_change_nothing_but_the_time() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
-            world.serve_echo(far);
+            let (near, _far) = world.connected().await;
+            world.serve_echo();
             let exchange = async |seed: usize| {
                 let mut stream = near.open_stream(&[ECHO]).await.unwrap();
                 let data = pattern(3000 + seed);

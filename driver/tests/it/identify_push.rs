@@ -14,7 +14,7 @@ use septa_driver::{Connection, ReadError, RefuseReason, Stream};
 
 use crate::{
     scripted::scripted,
-    world::{ECHO, OTHER, World, calm, conditions, read_to_end},
+    world::{ECHO, OTHER, World, calm, conditions, next_connection, read_to_end},
 };
 
 fn names(info: &Info) -> Vec<&str> {
@@ -34,10 +34,12 @@ fn a_change_of_protocols_is_told_and_takes_effect_on_open_connections() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
-            assert_eq!(near.remote_identify(), None);
-            world.bob.serve([OTHER]);
-            let told = near.remote_identify_after(0).await.unwrap();
+            let (near, _far) = world.connected().await;
+            let known = near.remote_identify().unwrap();
+            drop(world.take_streams());
+            let mut others = world.bob.accept(OTHER).unwrap();
+            world.simulation.sleep(2 * MIN_PUSH_INTERVAL).await;
+            let told = near.remote_identify_after(known.revision()).await.unwrap();
             assert_eq!(names(told.info()), [OTHER.as_str()]);
             assert_eq!(near.remote_identify(), Some(told));
 
@@ -45,7 +47,7 @@ fn a_change_of_protocols_is_told_and_takes_effect_on_open_connections() {
             assert_eq!(gone.read_chunk().await, Err(ReadError::Refused(RefuseReason::Unsupported)));
             let mut new = near.open_stream(&[OTHER]).await.unwrap();
             new.close().await.unwrap();
-            assert_eq!(far.accept_stream().await.unwrap().protocol(), Some(OTHER));
+            assert_eq!(others.next().await.unwrap().stream.protocol(), Some(OTHER));
         });
         world.end();
     }
@@ -54,9 +56,10 @@ fn a_change_of_protocols_is_told_and_takes_effect_on_open_connections() {
 #[test]
 fn a_connection_that_opens_after_a_change_knows_the_new_protocols() {
     let world = World::new(calm());
-    world.bob.serve([OTHER]);
+    drop(world.take_streams());
+    let _others = world.bob.accept(OTHER).unwrap();
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         assert_eq!(names(&near.identify().await.unwrap().info), [OTHER.as_str()]);
         near.open_stream(&[OTHER, ECHO]).await.unwrap();
     });
@@ -67,18 +70,19 @@ fn a_connection_that_opens_after_a_change_knows_the_new_protocols() {
 fn an_address_that_is_listened_on_or_no_longer_is_told_under_the_peers_signature() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, first) = world.connected().await;
+        let (near, _far) = world.connected().await;
+        let first = world.bob.listen_addrs().remove(0);
         let before = near.identify().await.unwrap().peer_record.valid().unwrap().clone();
-        let second = world.bob.listen(&"/ip4/10.0.0.2/tcp/4002".parse().unwrap()).await.unwrap();
+        let second = world.bob.bind("/ip4/10.0.0.2/tcp/4002").await.unwrap();
         let revision = near.remote_identify().unwrap().revision();
         let both = near.remote_identify_after(revision).await.unwrap();
-        assert_eq!(both.addrs(), [first.local_addr(), second.local_addr()]);
+        assert_eq!(both.addrs(), [world.bob_addr(), second.without_peer().unwrap()]);
         assert!(both.peer_record().unwrap().is_newer_than(&before));
 
-        drop(second);
+        assert!(world.bob.stop_listening(&second));
         let one = near.remote_identify_after(both.revision()).await.unwrap();
-        assert_eq!(one.addrs(), [first.local_addr()]);
-        drop(first);
+        assert_eq!(one.addrs(), [world.bob_addr()]);
+        assert!(world.bob.stop_listening(&first));
         let none = near.remote_identify_after(one.revision()).await.unwrap();
         assert_eq!(none.addrs(), []);
         assert!(none.peer_record().unwrap().is_newer_than(one.peer_record().unwrap()));
@@ -90,12 +94,14 @@ fn an_address_that_is_listened_on_or_no_longer_is_told_under_the_peers_signature
 fn changes_go_out_together_at_most_once_in_an_interval_and_the_last_one_wins() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
-        world.bob.serve([]);
-        let first = near.remote_identify_after(0).await.unwrap();
+        let (near, _far) = world.connected().await;
+        let known = near.remote_identify().unwrap();
+        drop(world.take_streams());
+        let first = near.remote_identify_after(known.revision()).await.unwrap();
+        let mut served = None;
         let told_at = world.simulation.now();
         for number in 0..20 {
-            world.bob.serve([ProtocolId::new(&format!("/test/{number}")).unwrap()]);
+            served.replace(world.bob.accept(ProtocolId::new(&format!("/test/{number}")).unwrap()).unwrap());
             world.simulation.sleep(Duration::from_millis(10)).await;
         }
         let second = near.remote_identify_after(first.revision()).await.unwrap();
@@ -108,22 +114,21 @@ fn changes_go_out_together_at_most_once_in_an_interval_and_the_last_one_wins() {
 }
 
 #[test]
-fn a_push_can_be_asked_for_and_one_that_waits_ends_with_its_connection() {
+fn a_push_that_waits_ends_with_its_connection() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, listener) = world.connected().await;
-        assert!(far.push_identify());
-        let told = near.remote_identify_after(0).await.unwrap();
+        let (near, far) = world.connected().await;
+        let known = near.remote_identify().unwrap();
+        let others = world.bob.accept(OTHER).unwrap();
+        let told = near.remote_identify_after(known.revision()).await.unwrap();
         assert_eq!(told.info().agent_version.as_deref(), Some(concat!("septa/", env!("CARGO_PKG_VERSION"))));
 
-        world.bob.push_identify();
+        drop(others);
         near.close(0);
         assert!(near.remote_identify_after(told.revision()).await.is_err());
         far.closed().await;
-        assert!(!far.push_identify());
-        drop(listener);
         world.simulation.sleep(Duration::from_millis(1)).await;
-        assert_eq!(world.bob.stats().live_tasks, 0);
+        assert_eq!(world.bob.live_tasks(), 2, "those of the node and of its listener");
     });
     world.end();
 }
@@ -132,7 +137,7 @@ fn a_push_can_be_asked_for_and_one_that_waits_ends_with_its_connection() {
 fn a_push_counts_however_it_is_cut_and_wins_over_an_older_answer() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         far.identify().await.unwrap();
         let before = far.remote_identify().unwrap();
         // Protocols, and nothing else: as js would.
@@ -156,7 +161,8 @@ fn a_push_counts_however_it_is_cut_and_wins_over_an_older_answer() {
 fn a_record_that_the_pushing_peer_did_not_sign_is_not_used() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
+        let before = far.remote_identify().unwrap();
         let mallory = Identity::from_ed25519_seed([9; 32]);
         let stolen = "/ip4/192.0.2.9/tcp/9".parse().unwrap();
         let claimed = "/ip4/192.0.2.1/tcp/1".parse().unwrap();
@@ -169,7 +175,7 @@ fn a_record_that_the_pushing_peer_did_not_sign_is_not_used() {
         };
         push(&near, &lie.encode().unwrap()).await.unwrap();
         let told = far.remote_identify().unwrap();
-        assert_eq!((told.info().public_key.as_ref(), told.peer_record()), (None, None));
+        assert_eq!((&told.info().public_key, told.peer_record()), (&before.info().public_key, None));
         assert_eq!(told.addrs(), lie.listen_addrs);
         assert_eq!(far.peer_id(), world.alice.peer_id());
     });
@@ -180,7 +186,7 @@ fn a_record_that_the_pushing_peer_did_not_sign_is_not_used() {
 fn a_push_that_breaks_the_rules_is_reset_and_changes_nothing() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         let violation = ReadError::Reset(codes::stream::PROTOCOL_VIOLATION);
         for bad in [&[0x81, 0x40][..], &[0xff; 20], &[2, 0x1a, 5], &[5, 1, 2], &[0x80, 0], &[]] {
             assert_eq!(push(&near, bad).await, Err(violation.clone()), "{bad:?}");
@@ -191,7 +197,7 @@ fn a_push_that_breaks_the_rules_is_reset_and_changes_nothing() {
         let start = world.simulation.now();
         assert_eq!(endless.read_chunk().await, Err(violation));
         assert!(world.simulation.now().saturating_duration_since(start) >= TIMEOUT);
-        assert_eq!(far.remote_identify(), None);
+        assert_eq!(far.remote_identify().unwrap().revision(), 1, "that of the first response");
         near.ping().await.unwrap();
     });
     world.end();
@@ -201,7 +207,7 @@ fn a_push_that_breaks_the_rules_is_reset_and_changes_nothing() {
 fn too_many_pushes_at_once_are_reset() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         let mut streams = Vec::new();
         for _ in 0..MAX_INBOUND_PUSHES {
             let mut stream: Stream = near.open_stream(&[PUSH_PROTOCOL]).await.unwrap();
@@ -217,8 +223,9 @@ fn too_many_pushes_at_once_are_reset() {
             stream.close().await.unwrap();
             assert_eq!(read_to_end(&mut stream).await.unwrap(), b"");
         }
-        push(&near, &[2, 0x38, 1]).await.unwrap();
-        assert_eq!(far.remote_identify().unwrap().revision(), 1);
+        // The agent version.
+        push(&near, &[3, 0x32, 1, b'x']).await.unwrap();
+        assert_eq!(far.remote_identify().unwrap().info().agent_version.as_deref(), Some("x"));
     });
     world.end();
 }
@@ -227,18 +234,17 @@ fn too_many_pushes_at_once_are_reset() {
 fn a_peer_without_identify_push_is_left_alone() {
     let world = World::new(calm());
     world.run(async {
-        let listener = world.listen().await;
+        world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
         let silent = scripted(world.alice.runtime().clone(), addr, [], |_, _| None);
         let test = async {
-            let far = listener.accept().await.unwrap();
-            assert!(far.push_identify(), "nobody knows yet");
+            let far = next_connection(&world.bob).await;
+            let others = world.bob.accept(OTHER).unwrap();
             world.simulation.sleep(Duration::from_secs(2)).await;
-            assert!(!far.push_identify());
-            assert_eq!(far.stats().streams_opened, 1);
-            world.bob.serve([]);
+            assert_eq!(far.stats().streams_opened, 2, "identify, and the first push");
+            drop(others);
             world.simulation.sleep(Duration::from_secs(2)).await;
-            assert_eq!((far.close_reason(), far.stats().streams_opened), (None, 1));
+            assert_eq!((far.close_reason(), far.stats().streams_opened), (None, 2));
         };
         select(pin!(silent), pin!(test)).await;
     });

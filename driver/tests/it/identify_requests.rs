@@ -18,7 +18,7 @@ use crate::{
     cancel::polled,
     node::Nodes,
     scripted::scripted,
-    world::{Conditions, World, calm, conditions},
+    world::{AT_CONNECT, Conditions, World, calm, conditions},
 };
 
 const LATENCY: Duration = Duration::from_millis(30);
@@ -65,13 +65,13 @@ fn requests_at_once_share_one_stream_and_its_response() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, _far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let responses = join_all((0..30).map(|_| near.identify())).await;
             assert!(responses.iter().all(|response| response == &responses[0] && response.is_ok()), "{conditions:?}");
-            assert_eq!(near.stats().streams_opened, 1);
+            assert_eq!(near.stats().streams_opened, AT_CONNECT + 1);
             // The next one asks again: the peer may have changed.
             near.identify().await.unwrap();
-            assert_eq!(near.stats().streams_opened, 2);
+            assert_eq!(near.stats().streams_opened, AT_CONNECT + 2);
         });
         world.end();
     }
@@ -86,7 +86,7 @@ fn an_application_can_ask_a_peer_that_answers_one_request_while_its_node_does() 
         nodes.run(async {
             let node = &nodes.nodes[0];
             let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
-            node.listen(&nodes.addr(0)).await.unwrap();
+            node.bind(&nodes.addr(0)).await.unwrap();
             let mut served = OneRequest::default();
             let addr = nodes.addr(0).socket_addr().unwrap();
             let peer = scripted(nodes.hosts[1].clone(), addr, [PROTOCOL], |core, _| {
@@ -116,14 +116,14 @@ fn a_caller_that_gives_up_leaves_the_request_to_the_others() {
         let link = LinkOptions { latency: LATENCY, ..LinkOptions::default() };
         let world = World::new(Conditions { link, ..calm() });
         world.run(async {
-            let (near, _far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let mut first = Box::pin(near.identify());
             assert!(first.as_mut().now_or_never().is_none());
             let mut second = Box::pin(near.identify());
             assert!(second.as_mut().now_or_never().is_none());
             let _ = polled(polls, first).await;
             second.await.unwrap();
-            assert_eq!(near.stats().streams_opened, 1);
+            assert_eq!(near.stats().streams_opened, AT_CONNECT + 1);
         });
         world.end();
     }
@@ -134,7 +134,7 @@ fn requests_end_with_their_connection() {
     let link = LinkOptions { latency: LATENCY, ..LinkOptions::default() };
     let world = World::new(Conditions { link, ..calm() });
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut requests = Box::pin(join_all((0..3).map(|_| near.identify())));
         assert!(requests.as_mut().now_or_never().is_none());
         world.simulation.reset_connections();

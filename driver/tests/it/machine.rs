@@ -41,7 +41,7 @@ where
     Probe<F>: Runnable<K, Event = Seen>,
 {
     for (number, other) in [(0, 1), (1, 0)] {
-        let addr = world.nodes[number].listen(&world.addr(number as u32)).await.unwrap();
+        let addr = world.nodes[number].bind(&world.addr(number as u32)).await.unwrap();
         world.nodes[other].add_peer(world.peer(number), &[addr], Intent::Dormant).unwrap();
     }
     [0, 1].map(|number| world.nodes[number].run(Probe { limits, ..Probe::default() }).unwrap())
@@ -60,7 +60,7 @@ fn a_courier_dials_times_out_reopens_and_refuses_messages_when_full() {
     for conditions in conditions(4) {
         let world = Nodes::new(conditions, 3);
         world.run(async {
-            world.nodes[1].listen(&world.addr(1)).await.unwrap();
+            world.nodes[1].bind(&world.addr(1)).await.unwrap();
             let [alice, bob] = [0, 1].map(|number| world.nodes[number].run(Courier::default()).unwrap());
             let send = |to: u32, body: &'static str| {
                 alice
@@ -260,7 +260,7 @@ fn a_dialogue_hands_its_stream_over() {
 fn a_peer_that_refuses_identify_arrives_at_once() {
     let world = Nodes::new(calm(), 2);
     world.run(async {
-        world.nodes[1].listen(&world.addr(1)).await.unwrap();
+        world.nodes[1].bind(&world.addr(1)).await.unwrap();
         let bob = world.nodes[1].run(Probe::<Messages>::default()).unwrap();
         let stranger = scripted(world.hosts[0].clone(), world.addr(1).socket_addr().unwrap(), [], |_, _| None);
         let mut stranger = pin!(stranger);

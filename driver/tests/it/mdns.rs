@@ -39,7 +39,7 @@ impl Lan {
 
     fn join_on(&self, host: Arc<dyn Runtime>, number: u8, config: Config) -> (Node, Mesh) {
         let node = Node::builder(identity(number)).build(host).unwrap();
-        self.0.block_on(node.listen(&"/ip4/0.0.0.0/tcp/0".parse().unwrap())).unwrap().unwrap();
+        self.0.block_on(node.bind("/ip4/0.0.0.0/tcp/0")).unwrap().unwrap();
         let mesh = Mesh::builder(&node).exchange(false).mdns(true).mdns_config(config).build().unwrap();
         (node, mesh)
     }

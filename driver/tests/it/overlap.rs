@@ -107,7 +107,7 @@ impl World {
                 sessions.push(session);
             }
         });
-        self.run(node.listen(address)).unwrap();
+        self.run(node.bind(address)).unwrap();
         Process::Async { node, news, reports, sessions: Vec::new() }
     }
 

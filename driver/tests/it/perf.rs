@@ -32,7 +32,7 @@ fn every_byte_goes_there_and_back() {
     for conditions in conditions(8) {
         let world = serving(conditions, u64::MAX);
         world.run(async {
-            let (near, _far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             for (upload, download) in [(0, 0), (1, 0), (0, 1), (2000, 3000)] {
                 assert_runs(&near, upload, download).await;
             }
@@ -45,7 +45,7 @@ fn every_byte_goes_there_and_back() {
 fn amounts_may_be_longer_than_a_window() {
     let world = serving(calm(), u64::MAX);
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         assert_runs(&near, 20 * CHUNK_LEN as u64 + 1, 30 * CHUNK_LEN as u64 - 1).await;
     });
     world.end();
@@ -56,7 +56,7 @@ fn the_times_are_those_of_the_network() {
     let link = LinkOptions { latency: Duration::from_millis(30), ..LinkOptions::default() };
     let world = serving(Conditions { link, ..calm() }, u64::MAX);
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let report = near.perf(10, 10, |_| {}).await.unwrap();
         assert_eq!((report.upload_time, report.download_time), (Duration::from_millis(60), Duration::ZERO));
     });
@@ -67,7 +67,7 @@ fn the_times_are_those_of_the_network() {
 fn perf_is_not_served_unless_asked_for() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let refused = PerfError::Open(OpenStreamError::Refused(RefuseReason::Unsupported));
         assert_eq!(near.perf(1, 1, |_| {}).await, Err(refused));
         assert!(!near.identify().await.unwrap().info.protocols.contains(&PROTOCOL));
@@ -78,11 +78,12 @@ fn perf_is_not_served_unless_asked_for() {
 
 #[test]
 fn an_application_may_serve_perf_itself() {
-    let world = World::with(calm(), |alice| alice, |bob| bob.serve([PROTOCOL]));
+    let world = World::new(calm());
+    let mut streams = world.bob.accept(PROTOCOL).unwrap();
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let own = async {
-            let mut stream = far.accept_stream().await.unwrap();
+            let mut stream = streams.next().await.unwrap().stream;
             assert_eq!(read_to_end(&mut stream).await.unwrap(), [0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0]);
             stream.write_all(b"hi").await.unwrap();
             stream.close().await.unwrap();
@@ -98,7 +99,7 @@ fn an_application_may_serve_perf_itself() {
 fn a_download_past_the_limit_is_refused() {
     let world = serving(calm(), 1000);
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         assert!(near.perf(0, 1000, |_| {}).await.is_ok());
         let error = near.perf(0, 1001, |_| {}).await.unwrap_err();
         assert_eq!(error, PerfError::Read(ReadError::Reset(codes::stream::RESOURCE_LIMIT)));
@@ -110,7 +111,7 @@ fn a_download_past_the_limit_is_refused() {
 fn too_many_runs_at_once_are_reset() {
     let world = serving(calm(), u64::MAX);
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut streams = Vec::new();
         for _ in 0..MAX_INBOUND_STREAMS {
             let mut stream = near.open_stream(&[PROTOCOL]).await.unwrap();
@@ -131,9 +132,10 @@ fn too_many_runs_at_once_are_reset() {
 
 #[test]
 fn a_peer_that_stands_still_is_given_up_at_both_ends() {
-    let world = World::with(calm(), |alice| alice.serve_perf(u64::MAX), |bob| bob.serve([PROTOCOL]));
+    let world = World::with(calm(), |alice| alice.serve_perf(u64::MAX), |bob| bob);
+    let _streams = world.bob.accept(PROTOCOL).unwrap();
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         let start = world.simulation.now();
         // Nobody reads this, and it is more than fits the windows.
         let error = near.perf(10 << 20, 0, |_| {}).await.unwrap_err();

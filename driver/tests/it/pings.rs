@@ -17,7 +17,7 @@ use septa_sim::LinkOptions;
 use crate::{
     cancel::polled,
     scripted::scripted,
-    world::{Conditions, World, calm, conditions},
+    world::{AT_CONNECT, Conditions, World, calm, conditions, next_connection},
 };
 
 const LATENCY: Duration = Duration::from_millis(30);
@@ -99,11 +99,11 @@ impl OnePingStream {
 /// Runs `test` with a connection to a peer that serves pings as `served` does.
 fn with_peer(world: World, mut served: OnePingStream, test: impl AsyncFnOnce(&World, &Connection)) {
     world.run(async {
-        let listener = world.listen().await;
+        world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
         let peer = scripted(world.alice.runtime().clone(), addr, [PROTOCOL], |core, now| served.act(core, now));
         let test = async {
-            let connection = listener.accept().await.unwrap();
+            let connection = next_connection(&world.bob).await;
             test(&world, &connection).await;
         };
         match select(pin!(peer), pin!(test)).await {
@@ -119,11 +119,11 @@ fn pings_at_once_take_turns_on_one_stream() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, far) = world.connected().await;
             for result in join_all((0..20).map(|number| if number % 2 == 0 { near.ping() } else { far.ping() })).await {
                 result.unwrap();
             }
-            assert_eq!((near.stats().streams_opened, far.stats().streams_opened), (1, 1), "{conditions:?}");
+            assert_eq!([near, far].map(|end| end.stats().streams_opened), [AT_CONNECT + 1; 2], "{conditions:?}");
         });
         world.end();
     }
@@ -141,16 +141,16 @@ fn a_peer_that_serves_one_ping_stream_answers_pings_at_once() {
 fn the_stream_is_kept_for_the_next_ping_until_peers_would_end_it() {
     let world = distant();
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         for _ in 0..5 {
             assert_eq!(near.ping().await, Ok(ROUND_TRIP));
             world.simulation.sleep(Duration::from_secs(1)).await;
         }
-        assert_eq!(near.stats().streams_opened, 1);
+        assert_eq!(near.stats().streams_opened, AT_CONNECT + 1);
         world.simulation.sleep(REUSE_LIMIT + Duration::from_secs(1)).await;
-        assert_eq!(world.alice.stats().live_tasks, 1, "that of the connection");
+        assert_eq!(world.alice.live_tasks(), 2, "those of the node and of the connection");
         assert_eq!(near.ping().await, Ok(ROUND_TRIP));
-        assert_eq!(near.stats().streams_opened, 2);
+        assert_eq!(near.stats().streams_opened, AT_CONNECT + 2);
     });
     world.end();
 }
@@ -213,7 +213,7 @@ fn at_most_256_pings_wait_and_all_hear_of_a_peer_that_does_not_answer() {
 fn pings_end_with_their_connection() {
     let world = distant();
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, far) = world.connected().await;
         let mut pings = Box::pin(join_all((0..3).map(|_| near.ping())));
         assert!(pings.as_mut().now_or_never().is_none());
         world.simulation.sleep(LATENCY).await;

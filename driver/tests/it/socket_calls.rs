@@ -14,9 +14,9 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt};
-use septa_core::{ExpectedPeer, Identity, Instant, Multiaddr, connection::DialSecurity};
+use septa_core::{Identity, Instant, Multiaddr, connection::DialSecurity};
 use septa_driver::{
-    Endpoint,
+    Node,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter, Timer},
 };
 use septa_sim::{LinkOptions, Order, Simulation};
@@ -181,19 +181,16 @@ fn both_ends_need_few_socket_calls_up_to_the_first_echoed_byte() {
     let calls = Arc::new(Calls::default());
     let node = |seed: u8, name| {
         let runtime = Counting { host: simulation.host(name), calls: calls.clone() };
-        let builder = Endpoint::builder(Identity::from_ed25519_seed([seed; 32])).serve([ECHO]);
+        let builder = Node::builder(Identity::from_ed25519_seed([seed; 32]));
         builder.build(Arc::new(runtime)).unwrap()
     };
     let (alice, bob) = (node(1, "alice"), node(2, "bob"));
     let addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
     let spawner = simulation.clone();
     let counted = simulation.block_on(async {
-        let listener = bob.listen(&addr).await.unwrap();
-        spawner.spawn("bob", async move {
-            let connection = listener.accept().await.unwrap();
-            echo(connection.accept_stream().await.unwrap()).await;
-        });
-        let connection = alice.connect(&addr, ExpectedPeer::Exactly(bob.peer_id())).await.unwrap();
+        let mut streams = bob.accept(ECHO).unwrap();
+        spawner.spawn("bob", async move { echo(streams.next().await.unwrap().stream).await });
+        let connection = alice.connect_to(&bob.bind(&addr).await.unwrap()).await.unwrap();
         let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
         stream.write_all(b"!").await.unwrap();
         stream.flush().await.unwrap();
@@ -213,20 +210,20 @@ fn pings_and_pongs_of_a_short_connection_cost_no_write_of_their_own() {
     let [(alice, of_alice), (bob, of_bob)] = [(1, "alice"), (2, "bob")].map(|(seed, name)| {
         let calls = Arc::new(Calls::default());
         let runtime = Counting { host: simulation.host(name), calls: calls.clone() };
-        let builder = Endpoint::builder(Identity::from_ed25519_seed([seed; 32])).serve([ECHO]);
+        let builder = Node::builder(Identity::from_ed25519_seed([seed; 32]));
         (builder.build(Arc::new(runtime)).unwrap(), calls)
     });
     let addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
     let exchange = simulation.block_on(async {
-        let listener = bob.listen(&addr).await.unwrap();
+        let addr = bob.bind(&addr).await.unwrap();
+        let mut streams = bob.accept(ECHO).unwrap();
         simulation.spawn("bob", async move {
-            let connection = listener.accept().await.unwrap();
-            let mut stream = connection.accept_stream().await.unwrap();
+            let mut stream = streams.next().await.unwrap().stream;
             stream.write_all(b"answer").await.unwrap();
             stream.finish().unwrap();
-            connection.closed().await;
+            stream.read_to_end(&mut Vec::new()).await.unwrap();
         });
-        let connection = alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
+        let connection = alice.connect_to(&addr).await.unwrap();
         let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
         stream.write_all(b"question").await.unwrap();
         stream.finish().unwrap();
@@ -245,14 +242,15 @@ fn a_write_of_64_kib_leaves_at_once_in_one_call_and_a_smaller_one_waits_for_the_
     for security in [DialSecurity::Noise, DialSecurity::Tls] {
         let (simulation, calls) = (Simulation::new(1), Arc::new(Calls::default()));
         simulation.set_link(LinkOptions { capacity: 1 << 20, ..LinkOptions::default() });
-        let builder = |seed| Endpoint::builder(Identity::from_ed25519_seed([seed; 32])).serve([ECHO]);
+        let builder = |seed| Node::builder(Identity::from_ed25519_seed([seed; 32]));
         let counting = Counting { host: simulation.host("alice"), calls: calls.clone() };
         let alice = builder(1).dial_security(security).build(Arc::new(counting)).unwrap();
         let bob = builder(2).build(simulation.host("bob")).unwrap();
         let addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
         let counts = simulation.block_on(async {
-            let _listener = bob.listen(&addr).await.unwrap();
-            let connection = alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
+            let addr = bob.bind(&addr).await.unwrap();
+            let _streams = bob.accept(ECHO).unwrap();
+            let connection = alice.connect_to(&addr).await.unwrap();
             let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
             stream.negotiated().await.unwrap();
             // The first pong waits until the application has run.

@@ -20,8 +20,8 @@ use crate::world::{Conditions, ECHO, NO_ERROR, OTHER, World, calm, conditions, e
 fn echo_run(conditions: Conditions, length: usize) -> (Vec<Vec<u8>>, TraceHash) {
     let world = World::new(conditions);
     let echoed = world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        world.serve_echo(far);
+        let (near, _far) = world.connected().await;
+        world.serve_echo();
         let one = |number: usize| {
             let near = near.clone();
             async move {
@@ -60,13 +60,13 @@ fn chunks_go_both_ways() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             let mut chunk = Bytes::from(pattern(20_000));
             stream.write_chunk(&mut chunk).await.unwrap();
             assert!(chunk.is_empty());
             stream.finish().unwrap();
-            let mut inbound = far.accept_stream().await.unwrap();
+            let mut inbound = world.accept().await;
             assert_eq!(inbound.protocol(), Some(ECHO));
             let mut received = Vec::new();
             while let Some(chunk) = inbound.read_chunk().await.unwrap() {
@@ -83,12 +83,12 @@ fn each_half_ends_by_itself() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             stream.write_all(b"question").await.unwrap();
             stream.close().await.unwrap();
             assert_eq!(stream.write_all(b"more").await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
-            let mut inbound = far.accept_stream().await.unwrap();
+            let mut inbound = world.accept().await;
             assert_eq!(read_to_end(&mut inbound).await.unwrap(), b"question");
             // The other half still works, long after.
             world.simulation.sleep(std::time::Duration::from_secs(60)).await;
@@ -105,10 +105,10 @@ fn a_reset_carries_its_code() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let mut stream = near.open_stream(&[ECHO]).await.unwrap();
             stream.write_all(b"x").await.unwrap();
-            let mut inbound = far.accept_stream().await.unwrap();
+            let mut inbound = world.accept().await;
             inbound.read_exact(&mut [0]).await.unwrap();
             stream.reset(0x2a);
             assert_eq!(inbound.read_chunk().await, Err(ReadError::Reset(0x2a)));
@@ -125,10 +125,10 @@ fn a_reset_carries_its_code() {
 fn a_dropped_stream_is_reset_and_a_finished_one_is_not() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut dropped = near.open_stream(&[ECHO]).await.unwrap();
         dropped.write_all(b"x").await.unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = world.accept().await;
         drop(dropped);
         inbound.read_exact(&mut [0]).await.ok();
         assert_eq!(inbound.read_chunk().await, Err(ReadError::Reset(0)));
@@ -136,7 +136,7 @@ fn a_dropped_stream_is_reset_and_a_finished_one_is_not() {
         let mut finished = near.open_stream(&[ECHO]).await.unwrap();
         finished.write_all(b"x").await.unwrap();
         finished.finish().unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = world.accept().await;
         inbound.finish().unwrap();
         assert_eq!(read_to_end(&mut finished).await.unwrap(), b"");
         drop(finished);
@@ -150,7 +150,7 @@ fn an_unsupported_protocol_is_refused() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, _far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let mut optimistic = near.open_stream(&[OTHER]).await.unwrap();
             let refused = Err(ReadError::Refused(RefuseReason::Unsupported));
             assert_eq!(optimistic.read_chunk().await, refused);
@@ -170,10 +170,10 @@ fn of_several_protocols_the_first_supported_is_chosen() {
     for conditions in conditions(8) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
+            let (near, _far) = world.connected().await;
             let stream = near.open_stream(&[OTHER, ECHO]).await.unwrap();
             assert_eq!(stream.protocol(), Some(ECHO));
-            assert_eq!(far.accept_stream().await.unwrap().protocol(), Some(ECHO));
+            assert_eq!(world.accept().await.protocol(), Some(ECHO));
         });
         world.end();
     }
@@ -184,7 +184,7 @@ fn a_reader_that_never_reads_blocks_its_writer_and_nobody_else() {
     let world = World::new(calm());
     let written = Arc::new(Mutex::new(0));
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut greedy = near.open_stream(&[ECHO]).await.unwrap();
         let mut unread = {
             let written = written.clone();
@@ -193,14 +193,14 @@ fn a_reader_that_never_reads_blocks_its_writer_and_nobody_else() {
                     *written.lock().unwrap() += 1000;
                 }
             });
-            far.accept_stream().await.unwrap()
+            world.accept().await
         };
         world.simulation.sleep(std::time::Duration::from_secs(1)).await;
         // One window on the far side, one quota on this one.
         let stuck = *written.lock().unwrap();
         assert!((256_000..=2 * 256 * 1024 + 32 * 1024).contains(&stuck), "{stuck}");
 
-        world.serve_echo(far.clone());
+        world.serve_echo();
         let mut other = near.open_stream(&[ECHO]).await.unwrap();
         other.write_all(&pattern(1_000_000)[..200_000]).await.unwrap();
         other.close().await.unwrap();
@@ -219,10 +219,10 @@ fn a_reader_that_never_reads_blocks_its_writer_and_nobody_else() {
 fn a_writer_learns_that_nobody_reads() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         stream.write_all(b"x").await.unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = world.accept().await;
         inbound.finish().unwrap();
         inbound.stop(5);
         let error = loop {
@@ -240,8 +240,8 @@ fn a_hundred_streams_at_once() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
-            let (near, far, _listener) = world.connected().await;
-            world.serve_echo(far);
+            let (near, _far) = world.connected().await;
+            world.serve_echo();
             let one = |number: u32| {
                 let near = near.clone();
                 async move {
@@ -261,8 +261,8 @@ fn a_hundred_streams_at_once() {
 fn more_streams_than_the_limit_wait_their_turn() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        world.serve_echo(far);
+        let (near, _far) = world.connected().await;
+        world.serve_echo();
         let one = |_| {
             let near = near.clone();
             async move {
@@ -281,18 +281,18 @@ fn more_streams_than_the_limit_wait_their_turn() {
 fn a_panic_of_the_application_disturbs_nobody() {
     let world = World::new(calm());
     let result = world.simulation.block_on(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut bad = near.open_stream(&[ECHO]).await.unwrap();
         world.simulation.spawn("bad", async move {
             bad.write_all(b"x").await.unwrap();
             panic!("on purpose");
         });
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
-        let inbound = [far.accept_stream().await.unwrap()];
+        let inbound = [world.accept().await];
         world.simulation.spawn("good", async move {
             join_all(inbound.map(echo)).await;
         });
-        world.serve_echo(far);
+        world.serve_echo();
         stream.write_all(b"still here").await.unwrap();
         stream.close().await.unwrap();
         read_to_end(&mut stream).await.unwrap()
@@ -306,7 +306,7 @@ fn a_panic_of_the_application_disturbs_nobody() {
 fn small_writes_leave_together() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         stream.negotiated().await.unwrap();
         let before = near.stats().records_sent;
@@ -314,7 +314,7 @@ fn small_writes_leave_together() {
             stream.write_all(&[1; 100]).await.unwrap();
         }
         stream.close().await.unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = world.accept().await;
         inbound.close().await.unwrap();
         assert_eq!(read_to_end(&mut inbound).await.unwrap().len(), 100_000);
         // 100 kB in records of 16 KiB, and not one for each write.
@@ -328,7 +328,7 @@ fn small_writes_leave_together() {
 fn a_refusal_that_came_before_anybody_asked_is_told() {
     let world = World::new(calm());
     world.run(async {
-        let (near, _far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut stream = near.open_stream(&[OTHER]).await.unwrap();
         world.simulation.sleep(Duration::from_secs(1)).await;
         assert_eq!(stream.negotiated().await, Err(OpenStreamError::Refused(RefuseReason::Unsupported)));
@@ -340,11 +340,11 @@ fn a_refusal_that_came_before_anybody_asked_is_told() {
 fn an_answer_leaves_as_soon_as_its_stream_was_read_empty() {
     let world = World::new(calm());
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let begun = world.simulation.now();
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         stream.write_all(b"question").await.unwrap();
-        let mut inbound = far.accept_stream().await.unwrap();
+        let mut inbound = world.accept().await;
         let mut question = [0; 8];
         inbound.read_exact(&mut question).await.unwrap();
         // By now the connection is idle: the read that waits has to wake it.

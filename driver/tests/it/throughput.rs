@@ -37,11 +37,11 @@ async fn flood(mut stream: Stream) {
 }
 
 /// A stream that bob accepts and alice floods.
-async fn flooded(world: &World, near: &Connection, far: &Connection, priority: Priority) -> Stream {
+async fn flooded(world: &World, near: &Connection, priority: Priority) -> Stream {
     let mut stream = near.open_stream(&[ECHO]).await.unwrap();
     stream.set_priority(priority);
     world.simulation.spawn("flood", flood(stream));
-    far.accept_stream().await.unwrap()
+    world.accept().await
 }
 
 /// Which part of the line's rate one bulk stream gets in each round trip from the first dial on, in
@@ -55,8 +55,8 @@ fn ramp(round_trip: Duration) -> Vec<u64> {
     let world = World::with(conditions(FAST, round_trip), |alice| alice, |bob| bob.connection_config(config));
     let mut received = vec![0; WARM_UP + MEASURED];
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
-        let mut stream = flooded(&world, &near, &far, Priority::Normal).await;
+        let (near, _far) = world.connect(&world.listen().await).await;
+        let mut stream = flooded(&world, &near, Priority::Normal).await;
         loop {
             let chunk = stream.read_chunk().await.unwrap().unwrap();
             let trip = u128::from(world.simulation.now().as_nanos()) / round_trip.as_nanos();
@@ -100,9 +100,9 @@ fn three_priorities_share_a_slow_line_16_to_4_to_1() {
     let world = World::new(conditions(2_000_000, Duration::from_millis(20)));
     let received = Arc::new(Mutex::new([0; 3]));
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         for (place, priority) in [Priority::High, Priority::Normal, Priority::Low].into_iter().enumerate() {
-            let mut stream = flooded(&world, &near, &far, priority).await;
+            let mut stream = flooded(&world, &near, priority).await;
             let received = received.clone();
             world.simulation.spawn("reader", async move {
                 while let Ok(Some(chunk)) = stream.read_chunk().await {
@@ -131,10 +131,10 @@ fn sixteen_uploads_over_1_mbit_leave_the_connection_alive_and_usable() {
     let link = LinkOptions { bandwidth: Some(125_000), capacity: 4 * 1024 * 1024, ..LinkOptions::default() };
     let world = World::new(Conditions { link, ..calm() });
     world.run(async {
-        let (near, far, _listener) = world.connected().await;
+        let (near, _far) = world.connected().await;
         let mut uploads = Vec::new();
         for _ in 0..16 {
-            uploads.push(flooded(&world, &near, &far, Priority::Normal).await);
+            uploads.push(flooded(&world, &near, Priority::Normal).await);
         }
         for mut upload in uploads {
             world.simulation.spawn("read", async move { while let Ok(Some(_)) = upload.read_chunk().await {} });
@@ -144,7 +144,7 @@ fn sixteen_uploads_over_1_mbit_leave_the_connection_alive_and_usable() {
         near.identify().await.unwrap();
         let mut question = near.open_stream(&[ECHO]).await.unwrap();
         question.write_all(b"septum").await.unwrap();
-        let mut answer = far.accept_stream().await.unwrap();
+        let mut answer = world.accept().await;
         assert_eq!(answer.read_chunk().await.unwrap().unwrap(), b"septum"[..]);
         answer.write_all(b"6").await.unwrap();
         answer.close().await.unwrap();

@@ -27,7 +27,7 @@ impl Star {
         let node = |seed| Node::builder(identity(seed)).build(simulation.host(&format!("node {seed}"))).unwrap();
         let star = Self { nodes: (1..=count).map(node).collect(), simulation };
         let addr = Multiaddr::from_socket_addr((star.simulation.ip(1), 4001).into());
-        let addr = star.run(star.nodes[0].listen(&addr)).unwrap();
+        let addr = star.run(star.nodes[0].bind(&addr)).unwrap();
         for node in &star.nodes[1..] {
             drop(star.run(node.connect_to(&addr)).unwrap());
         }
@@ -185,7 +185,7 @@ fn strangers_neither_read_nor_write_in_a_closed_group() {
 #[test]
 fn a_diagnosis_names_why_a_kept_peer_does_not_connect() {
     let star = Star::new(1);
-    let address = star.run(star.nodes[0].listen(&Multiaddr::from_socket_addr((star.simulation.ip(1), 4002).into())));
+    let address = star.run(star.nodes[0].bind(&Multiaddr::from_socket_addr((star.simulation.ip(1), 4002).into())));
     let builder = Node::builder(identity(2)).swarm_key(septa_core::SwarmKey::from_bytes([7; 32]));
     let private = builder.build(star.simulation.host("private")).unwrap();
     let mesh = Mesh::builder(&private).build().unwrap();

@@ -4,11 +4,14 @@ use std::{fmt, ops::Deref, sync::Arc};
 
 use septa_contract::world;
 use septa_core::Multiaddr;
-use septa_driver::EndpointBuilder;
+use septa_driver::NodeBuilder;
 use septa_sim::{Cut, LinkOptions, Order, Simulation};
 
-pub(crate) use septa_contract::world::{ECHO, OTHER, echo, pattern, read_to_end};
+pub(crate) use septa_contract::world::{ECHO, OTHER, echo, next_connection, pattern, read_to_end};
 pub(crate) use septa_core::connection::codes::connection::NO_ERROR;
+
+/// The streams that a node opens by itself on a new connection: it asks the peer to identify itself.
+pub(crate) const AT_CONNECT: u64 = 1;
 
 /// The parameters that tests vary. None of them must change what an application observes.
 #[derive(Clone, Copy)]
@@ -52,7 +55,7 @@ pub(crate) fn calm() -> Conditions {
 /// A [`world::World`] with the simulation that runs it.
 pub(crate) struct World {
     pub(crate) simulation: Arc<Simulation>,
-    endpoints: world::World,
+    nodes: world::World,
 }
 
 impl World {
@@ -62,13 +65,13 @@ impl World {
 
     pub(crate) fn with(
         conditions: Conditions,
-        alice: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
-        bob: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
+        alice: impl FnOnce(NodeBuilder) -> NodeBuilder,
+        bob: impl FnOnce(NodeBuilder) -> NodeBuilder,
     ) -> Self {
         let simulation = conditions.simulation();
         let hosts = [simulation.host("alice"), simulation.host("bob")];
         let bob_addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
-        Self { simulation, endpoints: world::World::on(hosts, bob_addr, alice, bob) }
+        Self { simulation, nodes: world::World::on(hosts, bob_addr, alice, bob) }
     }
 
     /// Runs `future` to its end; panics of tasks are failures.
@@ -80,7 +83,7 @@ impl World {
 
     /// Shuts both ends down and checks that nothing is left.
     pub(crate) fn end(self) {
-        self.run(self.endpoints.end());
+        self.run(self.nodes.end());
     }
 }
 
@@ -88,6 +91,6 @@ impl Deref for World {
     type Target = world::World;
 
     fn deref(&self) -> &Self::Target {
-        &self.endpoints
+        &self.nodes
     }
 }

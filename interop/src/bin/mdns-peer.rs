@@ -41,7 +41,7 @@ async fn rust(listen: &str) -> Result<(), Box<dyn Error>> {
 async fn septa(listen: &str, service: Service) -> Result<(), Box<dyn Error>> {
     let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity()?))?;
     let mut events = node.events();
-    println!("ready {}", node.listen(&listen.parse()?).await?);
+    println!("ready {}", node.bind(listen).await?);
     let _mesh = Mesh::builder(&node).mdns(true).mdns_service(service).exchange(false).build()?;
     while let Some(event) = events.next().await {
         match event {

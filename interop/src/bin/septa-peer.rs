@@ -54,7 +54,7 @@ async fn main() -> Result<(), Failure> {
         tokio::spawn(serve(node.accept(ProtocolId::new(protocol.as_ref())?)?, protocol));
     }
     let sinks = Mutex::new(node.accept(ProtocolId::new(SINK.as_ref())?)?);
-    let addr = node.listen(&addr).await?;
+    let addr = node.bind(&addr).await?;
     obey(&Peer { node, sinks }, addr).await
 }
 

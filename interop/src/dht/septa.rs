@@ -16,7 +16,7 @@ use crate::commands::{Failure, report};
 pub async fn run(node: Node, addr: &Multiaddr, is_server: bool) -> Result<(), Failure> {
     let mode = if is_server { Mode::Server } else { Mode::Client };
     let dht = Dht::with_config(&node, Config { mode, ..Config::new("septa-interop")? })?;
-    println!("ready {}", node.listen(addr).await?);
+    println!("ready {}", node.bind(addr).await?);
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
         report(command(&node, &dht, &line).await);

@@ -37,7 +37,7 @@ pub async fn run(node: Node, addr: &Multiaddr, options: &[String]) -> Result<(),
     // The tests decide which nodes are connected.
     let no_redials = bootstrap::Config { min_peers: 0, ..Default::default() };
     let mesh = builder(&node, options).exchange(false).bootstrap_config(no_redials).build()?;
-    println!("ready {}", node.listen(addr).await?);
+    println!("ready {}", node.bind(addr).await?);
     let mut peer = Peer { node, mesh, topics: HashMap::new(), received: HashMap::new() };
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {

@@ -27,7 +27,7 @@ fn builder() -> NodeBuilder {
 }
 
 async fn listen(node: &Node) -> Multiaddr {
-    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap()
+    node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap()
 }
 
 async fn server(program: Program) -> Peer {
@@ -157,11 +157,11 @@ async fn a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_ad
         let mut go = Peer::start_in_lab("relay", program, 1, "dht server lab").await;
         let server = format!("/ip4/192.0.0.101/tcp/4001/p2p/{}", go.id());
         let (hidden, dht) = join(builder(), &server).await;
-        hidden.listen(&"/ip4/10.0.0.2/tcp/4002".parse().unwrap()).await.unwrap();
+        hidden.bind("/ip4/10.0.0.2/tcp/4002").await.unwrap();
         assert_eq!(dht.provide(Key::sha256(b"printer")).await, Err(Error::NoAddress));
 
         let (mapped, dht) = join(builder().announce(["/ip4/192.0.0.110/tcp/4001".parse().unwrap()]), &server).await;
-        mapped.listen(&"/ip4/10.0.0.2/tcp/4001".parse().unwrap()).await.unwrap();
+        mapped.bind("/ip4/10.0.0.2/tcp/4001").await.unwrap();
         dht.provide(Key::sha256(b"printer")).await.unwrap();
         until_listed(&mut go, &format!("knows {}", mapped.peer_id()), "true").await;
         assert_eq!(go.ask(&format!("knows {}", hidden.peer_id())).await, "false");
@@ -177,7 +177,7 @@ async fn peers_at_one_hosting_provider_are_all_kept(program: Program) {
     rerun(lab.args(["restricted", "restricted", "nsenter", "--net=/run/netns/relay"]), async {
         let node = septa_tokio::build_node(builder()).unwrap();
         let dht = Dht::join(&node, "septa-interop").unwrap();
-        let addr = node.listen(&"/ip4/192.0.0.101/tcp/0".parse().unwrap()).await.unwrap();
+        let addr = node.bind("/ip4/192.0.0.101/tcp/0").await.unwrap();
         let join = async |seed, options| {
             let mut go = Peer::start_on(program, "ed25519", seed, 0, options).await;
             go.ask(&format!("dial {addr}")).await;

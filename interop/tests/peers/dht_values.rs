@@ -73,7 +73,7 @@ async fn septa_puts_and_gets_at(program: Program) {
 
 async fn puts_and_gets_at_septa(program: Program) {
     let (node, server) = septa(Mode::Server);
-    let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let addr = node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     let mut client = Peer::start_on(program, "ed25519", 1, 0, "dht client").await;
     client.ask(&format!("dial {addr}")).await;
     until_listed(&mut client, &format!("knows {}", node.peer_id()), "true").await;

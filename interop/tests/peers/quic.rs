@@ -82,7 +82,7 @@ mod kubo {
 
     async fn septa() -> (Node, String) {
         let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
-        let addr = node.listen(&"/ip4/127.0.0.1/udp/0/quic-v1".parse().unwrap()).await.unwrap();
+        let addr = node.bind("/ip4/127.0.0.1/udp/0/quic-v1").await.unwrap();
         (node, addr.to_string())
     }
 

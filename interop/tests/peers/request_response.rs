@@ -39,7 +39,7 @@ async fn dial<C: Codec<Protocol = StreamProtocol> + Default + Clone + Send + 'st
         .unwrap()
         .with_swarm_config(|config| config.with_idle_connection_timeout(ANSWER))
         .build();
-    let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let addr = node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     swarm.dial(addr.to_string().parse::<libp2p::Multiaddr>().unwrap()).unwrap();
     swarm
 }

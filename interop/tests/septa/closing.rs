@@ -37,8 +37,9 @@ async fn our_last_bytes_arrive_before_we_shut_down(role: Role) {
     let mut stream = pair.we_open(SINK).await;
     stream.write_all(&payload(LENGTH, 11)).await.unwrap();
     stream.finish().unwrap();
-    pair.septa.shutdown(SCENARIO).await;
-    assert_eq!(pair.septa.stats().live_tasks, 0);
+    drop(stream);
+    pair.septa.shutdown_gracefully(SCENARIO).await.unwrap();
+    assert_eq!(pair.septa.live_tasks(), 0);
     assert_eq!(sunk(&pair.rust).await, LENGTH as u64);
     assert_eq!(pair.connection.closed().await, CloseReason::Local);
 }

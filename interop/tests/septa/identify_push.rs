@@ -4,7 +4,7 @@ use libp2p::StreamProtocol;
 use septa_core::{Role, protocol::identify::RemoteInfo};
 use septa_interop::{ECHO, Event, WAIT};
 
-use crate::support::{Pair, as_dialer_and_as_listener, id, rust_addr, septa_addr};
+use crate::support::{Pair, as_dialer_and_as_listener, id, listen, septa_addr};
 
 const NEW: StreamProtocol = StreamProtocol::new("/septa-interop/new/1.0.0");
 
@@ -18,13 +18,11 @@ async fn we_push_they_learn(role: Role) {
     };
     // As they asked when they connected.
     told(|info| info.protocols.contains(&ECHO)).await.unwrap();
-    pair.septa.serve([id(&NEW)]);
-    let info = told(|info| info.protocols.contains(&NEW)).await.unwrap();
-    assert!(!info.protocols.contains(&ECHO), "{info:?}");
+    *pair.echoes.lock().await = pair.septa.accept(id(&NEW)).unwrap();
+    let info = told(|info| info.protocols.contains(&NEW) && !info.protocols.contains(&ECHO)).await.unwrap();
     assert_eq!(info.public_key.to_peer_id(), pair.septa_peer());
 
-    let more = pair.septa.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
-    let address = rust_addr(&more.local_addr());
+    let address = listen(&pair.septa).await;
     let listening = pair.rust.wait_for(WAIT, |event| match event {
         Event::IdentifyReceived { info, .. } => info.listen_addrs.contains(&address).then_some(()),
         _ => None,

@@ -100,7 +100,7 @@ async fn somebody_else_on_the_port_of_a_persistent_peer_is_refused_until_it_is_b
 async fn a_peer_that_dialed_us_uses_both_directions_until_it_is_banned() {
     let node = node(Identity::generate(Seed::from_bytes([23; 32])));
     let mut incoming = node.accept(id(&ECHO)).unwrap();
-    let addr = rust_addr(&node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap());
+    let addr = rust_addr(&node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap());
     let rust = RustPeer::spawn(patient());
     let (us, peer) = (rust_id(node.peer_id()), septa_id(rust.peer_id()));
     let mut events = node.subscribe(EventFilter::new().peer(peer).kind(EventKind::Opened).kind(EventKind::Denied));
@@ -146,7 +146,7 @@ async fn both_dial(is_wanted: fn(PeerId, PeerId) -> bool) {
     let node = node(identities.find(|identity| is_wanted(identity.peer_id(), peer)).unwrap());
     serve_echo(node.accept(id(&ECHO)).unwrap());
     let us = rust_id(node.peer_id());
-    let our_addr = rust_addr(&node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap());
+    let our_addr = rust_addr(&node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap());
     let their_addr = listen_addr(&rust).await.with_peer(peer).unwrap();
     let opened = EventFilter::new().peer(peer).kind(EventKind::Opened).kind(EventKind::DialFailed);
     let (mut states, mut opened) = (states(&node, peer), node.subscribe(opened));

@@ -52,11 +52,12 @@ async fn they_learn_who_we_are(role: Role) {
     let info = info.await.unwrap();
     assert_eq!(info.public_key.to_peer_id(), pair.septa_peer());
     assert!(info.agent_version.starts_with("septa/"), "{info:?}");
-    assert_eq!(info.protocol_version, septa_driver::PROTOCOL_VERSION);
+    assert_eq!(info.protocol_version, "ipfs/0.1.0");
     for served in [PING, IDENTIFY, ECHO, SINK] {
         assert!(info.protocols.contains(&served), "{served} is missing in {info:?}");
     }
-    let listening: Vec<_> = pair.septa.listen_addrs().iter().map(rust_addr).collect();
+    let listening: Vec<_> =
+        pair.septa.listen_addrs().iter().map(|addr| rust_addr(&addr.without_peer().unwrap())).collect();
     assert_eq!(info.listen_addrs, listening);
     // The address from which our packets come, or to which we are dialed, as each end names the other.
     assert_eq!(septa_addr(&info.observed_addr), pair.connection.remote_addr());

@@ -35,7 +35,7 @@ impl World {
                 node.connect_to(&addr).await.unwrap();
             }
             Role::Listener => {
-                let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+                let addr = node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
                 rust.dial(rust_addr(&addr), Some(rust_id(node.peer_id()))).await.unwrap();
             }
         }

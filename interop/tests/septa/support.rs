@@ -1,12 +1,16 @@
 //! A Septa node that is connected to a [`RustPeer`], and what both ends do with streams.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use libp2p::StreamProtocol;
-use septa_core::{ExpectedPeer, Identity, Multiaddr, PeerId, ProtocolId, Role, Seed, connection::Config};
-use septa_driver::{Connection, Endpoint, Listener, ReadError, Stream, WriteError};
+use septa_core::{Identity, Multiaddr, PeerId, ProtocolId, Role, Seed, connection::Config};
+use septa_driver::{
+    Connection, Node, ReadError, Stream, WriteError,
+    node::{Event, EventFilter, EventKind, IncomingStreams},
+};
 use septa_interop::{ECHO, RustPeer, RustPeerConfig, SINK, WAIT};
+use tokio::sync::Mutex;
 
 /// The bound of a scenario. Far above what it needs; a machine that is busy with other things must not
 /// make a test fail.
@@ -40,9 +44,11 @@ pub(crate) async fn within<T>(scenario: impl Future<Output = T>) -> T {
 /// Both ends of one connection.
 pub(crate) struct Pair {
     pub(crate) rust: RustPeer,
-    pub(crate) septa: Endpoint,
+    pub(crate) septa: Node,
     pub(crate) connection: Connection,
-    _listener: Option<Listener>,
+    /// The streams that the peer opens to Septa.
+    pub(crate) echoes: Arc<Mutex<IncomingStreams>>,
+    sinks: Mutex<IncomingStreams>,
 }
 
 impl Pair {
@@ -54,24 +60,24 @@ impl Pair {
     /// A connection in which Septa has `role`.
     pub(crate) async fn with(role: Role, config: RustPeerConfig) -> Self {
         let rust = RustPeer::spawn(config);
-        let septa = endpoint();
-        let (connection, listener) = match role {
+        let septa = node();
+        let echoes = Arc::new(Mutex::new(septa.accept(id(&ECHO)).unwrap()));
+        let sinks = Mutex::new(septa.accept(id(&SINK)).unwrap());
+        let connection = match role {
             Role::Dialer => {
-                let expected = ExpectedPeer::Exactly(septa_id(rust.peer_id()));
-                let connection = septa.connect(&listen_addr(&rust).await, expected).await.unwrap();
-                (connection, None)
+                let addr = listen_addr(&rust).await.with_peer(septa_id(rust.peer_id())).unwrap();
+                septa.connect_to(&addr).await.unwrap()
             }
             Role::Listener => {
-                let listener = listen(&septa).await;
-                let dial = rust.dial(rust_addr(&listener.local_addr()), Some(rust_id(septa.peer_id())));
-                let (dialed, accepted) = tokio::join!(dial, listener.accept());
+                let dial = rust.dial(listen(&septa).await, Some(rust_id(septa.peer_id())));
+                let (accepted, dialed) = tokio::join!(next_connection(&septa), dial);
                 dialed.unwrap();
-                (accepted.unwrap(), Some(listener))
+                accepted
             }
         };
         assert_eq!(connection.role(), role);
         assert_eq!(connection.peer_id(), septa_id(rust.peer_id()));
-        Self { rust, septa, connection, _listener: listener }
+        Self { rust, septa, connection, echoes, sinks }
     }
 
     /// Who Septa is, in libp2p's words.
@@ -87,18 +93,19 @@ impl Pair {
     /// rust-libp2p opens a stream; its end and ours.
     pub(crate) async fn they_open(&self, protocol: StreamProtocol) -> (libp2p::Stream, Stream) {
         let open = self.rust.open_stream(self.septa_peer(), protocol.clone());
-        let (opened, accepted) = tokio::join!(open, self.connection.accept_stream());
-        let accepted = accepted.unwrap();
+        let mut streams = if protocol == ECHO { self.echoes.lock().await } else { self.sinks.lock().await };
+        let (opened, accepted) = tokio::join!(open, streams.next());
+        let accepted = accepted.unwrap().stream;
         assert_eq!(accepted.protocol(), Some(id(&protocol)));
         (opened.unwrap(), accepted)
     }
 
     /// Echoes every stream that the peer opens from now on.
     pub(crate) fn serve_echo(&self) {
-        let connection = self.connection.clone();
+        let echoes = self.echoes.clone();
         tokio::spawn(async move {
-            while let Ok(stream) = connection.accept_stream().await {
-                tokio::spawn(echo_back(stream));
+            while let Some(inbound) = echoes.lock().await.next().await {
+                tokio::spawn(echo_back(inbound.stream));
             }
         });
     }
@@ -115,15 +122,22 @@ pub(crate) fn patient() -> RustPeerConfig {
     RustPeerConfig { idle_timeout: Some(Duration::from_secs(300)), ..RustPeerConfig::default() }
 }
 
-/// A Septa node that serves [`ECHO`] and [`SINK`]; what it does with the streams is up to the test.
-pub(crate) fn endpoint() -> Endpoint {
+/// A Septa node that serves perf.
+pub(crate) fn node() -> Node {
     let seeds = septa_tokio::TokioRuntime::current().unwrap();
     let identity = Identity::generate(septa_driver::Runtime::seed(&seeds));
     // What is written must be able to leave on the slowest machine.
     let config = Config { drain_timeout: Duration::from_secs(10), ..Config::default() };
-    let builder =
-        Endpoint::builder(identity).connection_config(config).serve([id(&ECHO), id(&SINK)]).serve_perf(u64::MAX);
-    septa_tokio::build(builder).unwrap()
+    septa_tokio::build_node(Node::builder(identity).connection_config(config).serve_perf(u64::MAX)).unwrap()
+}
+
+/// Waits for the next connection that opens after this call.
+pub(crate) fn next_connection(node: &Node) -> impl Future<Output = Connection> {
+    let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
+    async move {
+        let Some(Event::Opened { peer, .. }) = opened.next().await else { panic!("the node has shut down") };
+        node.connection(&peer).unwrap()
+    }
 }
 
 /// Somebody who is not there.
@@ -131,8 +145,9 @@ pub(crate) fn stranger() -> PeerId {
     Identity::generate(Seed::from_bytes([9; 32])).peer_id()
 }
 
-pub(crate) async fn listen(septa: &Endpoint) -> Listener {
-    septa.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap()
+/// Lets `septa` listen, and returns the address without its peer ID.
+pub(crate) async fn listen(septa: &Node) -> libp2p::Multiaddr {
+    rust_addr(&septa.bind("/ip4/127.0.0.1/tcp/0").await.unwrap().without_peer().unwrap())
 }
 
 /// Lets `rust` listen.

@@ -3,10 +3,10 @@
 use alloc::{sync::Arc, vec, vec::Vec};
 use core::{fmt, time::Duration};
 
-use septa_core::{PeerId, ProtocolId};
+use septa_core::{InvalidConfig, PeerId, ProtocolId};
 use sha2::{Digest, Sha256};
 
-use super::InvalidConfig;
+use crate::gossip::error::invalid;
 
 /// Gossipsub 1.2, which adds IDONTWANT.
 pub const MESHSUB_1_2: ProtocolId = ProtocolId::from_static("/meshsub/1.2.0");
@@ -213,7 +213,7 @@ impl Config {
             (self.prune_penalty > 0, "`prune_penalty` must not be zero"),
             (self.prune_penalty <= self.ignore_penalty, "`prune_penalty` must not exceed `ignore_penalty`"),
         ];
-        rules.into_iter().try_for_each(|(holds, rule)| if holds { Ok(()) } else { Err(InvalidConfig(rule)) })
+        rules.into_iter().try_for_each(|(holds, rule)| if holds { Ok(()) } else { Err(invalid(rule)) })
     }
 
     /// The longest frame that every peer reads.

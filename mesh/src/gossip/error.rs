@@ -1,15 +1,12 @@
 //! Why a command has failed. A failed command changes nothing.
 
 use super::MAX_TOPIC_LEN;
+use septa_core::{InvalidConfig, validation};
 
-/// The settings contradict each other.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("invalid gossip settings: {0}")]
-pub struct InvalidConfig(pub(super) &'static str);
-
-septa_core::error_codes!(InvalidConfig {
-    _ => ("invalid_argument", false),
-});
+/// Returns the error for settings that break `rule`.
+pub(super) fn invalid(rule: &str) -> InvalidConfig {
+    validation::invalid(format_args!("invalid gossip settings: {rule}"))
+}
 
 /// Why a topic was not joined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

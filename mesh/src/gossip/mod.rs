@@ -49,7 +49,7 @@ pub use config::{
     Config, FLOODSUB, IdFunction, IdInput, MAX_ID_LEN, MAX_TOPIC_LEN, MESHSUB_1_1, MESHSUB_1_2, Signing, TopicConfig,
 };
 pub(crate) use config::{HISTORY_GOSSIP, HISTORY_LENGTH};
-pub use error::{InvalidConfig, PublishError, SubscribeError};
+pub use error::{PublishError, SubscribeError};
 pub(crate) use event::message_id;
 pub use event::{Event, Loss, Message, Ticket, Verdict};
 pub use report::{Memory, Reason, Stats};

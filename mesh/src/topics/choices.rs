@@ -1,6 +1,7 @@
 //! The optional parts of gossipsub, as the builders of both schedulers collect them.
 
-use crate::gossip::{Gossip, HISTORY_GOSSIP, HISTORY_LENGTH, InvalidConfig, Scoring};
+use crate::gossip::{Gossip, HISTORY_GOSSIP, HISTORY_LENGTH, Scoring};
+use septa_core::InvalidConfig;
 
 type WithScoring = fn(Gossip, Scoring) -> Result<Gossip, InvalidConfig>;
 

@@ -1,6 +1,6 @@
 //! The errors of a mesh and its topics.
 
-use septa_core::{InvalidProtocolId, machine::AcceptError};
+use septa_core::{InvalidConfig, InvalidProtocolId, machine::AcceptError};
 
 use crate::gossip;
 
@@ -19,7 +19,7 @@ septa_core::error_codes!(Closed {
 pub enum StartError {
     /// The settings contradict each other.
     #[error(transparent)]
-    Config(#[from] gossip::InvalidConfig),
+    Config(#[from] InvalidConfig),
     /// A configured protocol id is too long for a closed group, which adds a prefix.
     #[error(transparent)]
     Protocol(#[from] InvalidProtocolId),

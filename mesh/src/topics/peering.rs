@@ -1,9 +1,9 @@
 //! The application's commands for scores and explicit peers.
 
-use septa_core::{AddressError, Instant, PeerId, ToMultiaddr};
+use septa_core::{AddressError, Instant, InvalidConfig, PeerId, ToMultiaddr};
 
 use super::Mesh;
-use crate::gossip::{InvalidConfig, TopicScoring};
+use crate::gossip::TopicScoring;
 
 impl Mesh {
     /// Returns a peer's score, which is 0 for an unknown peer; `None` without [scoring](super::MeshBuilder::scoring).
@@ -31,18 +31,14 @@ impl Mesh {
 
     /// Keeps the peer at `address` connected, and sends it every message of its topics. Returns its id.
     ///
-    /// The peer should do the same; see [explicit peers](crate::gossip::Gossip::add_explicit_peer_id).
+    /// For a peer that dials this node, or whose address is in the book, its id alone is enough.
+    /// The peer should do the same; see [explicit peers](crate::gossip::Gossip::add_explicit_peer).
     ///
     /// # Errors
     /// The address is invalid, or does not end in `/p2p/PEER_ID`. Nothing has changed.
     #[doc(alias("WithDirectPeers", "directPeers"))]
     pub fn add_explicit_peer(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, AddressError> {
         self.gate.inner_mut().add_explicit_peer(now, address)
-    }
-
-    /// Adds an [explicit peer](Self::add_explicit_peer) that dials this node, or whose address is in the book.
-    pub fn add_explicit_peer_id(&mut self, now: Instant, peer: &PeerId) {
-        self.gate.inner_mut().add_explicit_peer_id(now, peer);
     }
 
     /// Makes an explicit peer an ordinary one. Its connection stays open. Returns false if it was not explicit.

@@ -10,10 +10,10 @@ use std::{
 };
 
 use septa_core::{
-    ConnectionId, Host, Instant,
+    ConnectionId, Host, Instant, InvalidConfig,
     connection::DialSecurity,
     host::{Event, Output},
-    node::{InvalidValues, Node},
+    node::Node,
     noise::Credentials,
 };
 use septa_driver::{
@@ -60,7 +60,7 @@ impl EventLoop {
         shared: Arc<Shared>,
         setup: Setup,
         application: Box<dyn Application>,
-    ) -> Result<Self, InvalidValues> {
+    ) -> Result<Self, InvalidConfig> {
         let (mut seed, now) = (runtime.seed(), runtime.now());
         let Setup { identity, provider, node, connection, .. } = setup;
         let node = Node::new(node, identity.peer_id(), now, seed.child("node"))?;

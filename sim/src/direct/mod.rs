@@ -69,7 +69,7 @@ mod work;
 
 use std::{fmt, sync::Arc};
 
-use septa_core::node::InvalidValues;
+use septa_core::InvalidConfig;
 use septa_driver::runtime::Runtime;
 
 pub use application::{Application, Setup};
@@ -123,7 +123,7 @@ impl Direct {
         host: &Arc<dyn Runtime>,
         setup: Setup,
         application: impl Application,
-    ) -> Result<(), InvalidValues> {
+    ) -> Result<(), InvalidConfig> {
         let node = self.node(host.clone(), setup, application)?;
         host.spawn("node", Box::pin(node));
         Ok(())
@@ -138,7 +138,7 @@ impl Direct {
         host: Arc<dyn Runtime>,
         setup: Setup,
         application: impl Application,
-    ) -> Result<impl Future<Output = ()> + Send + 'static, InvalidValues> {
+    ) -> Result<impl Future<Output = ()> + Send + 'static, InvalidConfig> {
         let (shared, listen) = (self.0.clone(), setup.listen.clone());
         // Boxed, or the future would reserve room for it twice.
         let event_loop = EventLoop::new(host.clone(), self.0.clone(), setup, Box::new(application))?;

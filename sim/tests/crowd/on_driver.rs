@@ -30,7 +30,7 @@ pub(crate) async fn serve(server: Arc<Server>) -> Fallible {
     runtime.spawn("channel", Box::pin(read_channel(server.clone(), channel)));
     runtime.spawn("topic", Box::pin(read_topic(server.clone(), mesh.subscribe(NAME)?)));
     node.serve(DOWNLOADS, |_, mut stream| async move { Ok(stream.send(&FILE).await?) })?;
-    node.listen(&server.transport.at(server.addr)).await?;
+    node.bind(&server.transport.at(server.addr)).await?;
 
     while !server.state().must_stop {
         runtime.sleep(server.scale.read_pause).await;

@@ -34,7 +34,7 @@ fn one_provider_fills_a_long_link() {
         let (held, bytes) = (Content::builder(&provider).open().await.unwrap(), Bytes::from(vec![7; size as usize]));
         let id = held.add_bytes(bytes.clone()).await.unwrap();
         let files = Content::builder(&fetcher).open().await.unwrap();
-        let addr = provider.listen(&Multiaddr::from_socket_addr((simulation.ip(1), 4001).into())).await.unwrap();
+        let addr = provider.bind(&Multiaddr::from_socket_addr((simulation.ip(1), 4001).into())).await.unwrap();
         fetcher.connect_to(&addr).await.unwrap();
 
         let clock = fetcher.runtime();

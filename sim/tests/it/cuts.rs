@@ -38,7 +38,7 @@ impl Talk {
         let topics = nodes.each_ref().map(|node| Mesh::builder(node).build().unwrap().subscribe("talk").unwrap());
 
         for transport in [Tcp, Quic] {
-            simulation.block_on(nodes[0].listen(&transport.at((Ipv4Addr::UNSPECIFIED, 4001).into()))).unwrap().unwrap();
+            simulation.block_on(nodes[0].bind(&transport.at((Ipv4Addr::UNSPECIFIED, 4001).into()))).unwrap().unwrap();
         }
         let addr = transport.at((ip, 4001).into()).with_peer(nodes[0].peer_id()).unwrap();
         simulation.block_on(nodes[1].connect_to(&addr)).unwrap().unwrap();

@@ -82,7 +82,7 @@ impl Scenario for Greeting {
         let talk = async {
             let bob = node(2).build(bob).unwrap();
             let alice = node(1).build(alice).unwrap();
-            bob.listen(&addr).await.unwrap();
+            bob.bind(&addr).await.unwrap();
             let mut incoming = bob.accept(GREETING).unwrap();
             let is_established =
                 EventFilter::new().kind(EventKind::State).peer(bob.peer_id()).state(PeerState::Established);

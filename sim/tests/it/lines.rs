@@ -10,12 +10,12 @@ use std::{
 
 use bytes::Bytes;
 use septa_core::{
-    ExpectedPeer, Identity, ProtocolId,
+    Identity, ProtocolId,
     connection::{Config, Congestion},
     multiaddr::Transport::{self, Quic, Tcp},
     yamux::{self, MemoryLimits, MemoryPool},
 };
-use septa_driver::{Connection, Endpoint};
+use septa_driver::{Connection, Node, node::IncomingStreams};
 use septa_sim::{FastCrypto, LinkOptions, Simulation, plan::Plan};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/upload/1");
@@ -53,7 +53,7 @@ struct Upload {
     line: Line,
     received: Arc<AtomicUsize>,
     connections: [Connection; 2],
-    _endpoints: [Endpoint; 2],
+    _nodes: [Node; 2],
     simulation: Simulation,
 }
 
@@ -65,25 +65,28 @@ impl Upload {
         simulation.set_max_steps(100_000_000);
         simulation.set_link(line.link());
 
-        let mut sender = Endpoint::builder(Identity::from_ed25519_seed([1; 32]));
+        let mut sender = Node::builder(Identity::from_ed25519_seed([1; 32]));
         if let Some(congestion) = congestion {
             sender = sender.congestion(congestion);
         }
         let sender = sender.build(simulation.host("sender")).unwrap();
         let yamux = Arc::new(yamux::Config { memory: memory.clone(), ..Default::default() });
-        let receiver = Endpoint::builder(Identity::from_ed25519_seed([2; 32]))
+        let receiver = Node::builder(Identity::from_ed25519_seed([2; 32]))
             .connection_config(Config { yamux, ..Config::default() });
-        let receiver = receiver.serve([PROTOCOL]).build(simulation.host("receiver")).unwrap();
+        let receiver = receiver.build(simulation.host("receiver")).unwrap();
 
         let addr = transport.at((simulation.ip(2), 4001).into());
-        let listener = simulation.block_on(receiver.listen(&addr)).unwrap().unwrap();
-        let near = simulation.block_on(sender.connect(&addr, ExpectedPeer::Any)).unwrap().unwrap();
-        let far = simulation.block_on(listener.accept()).unwrap().unwrap();
+        let streams = receiver.accept(PROTOCOL).unwrap();
+        let addr = simulation.block_on(receiver.bind(&addr)).unwrap().unwrap();
+        let near = simulation.block_on(sender.connect_to(&addr)).unwrap().unwrap();
+        let is_connected = || receiver.connection(&sender.peer_id()).is_some();
+        assert!(simulation.run_until(2 * line.round_trip, line.round_trip / 10, is_connected).unwrap());
+        let far = receiver.connection(&sender.peer_id()).unwrap();
 
         let received = Arc::<AtomicUsize>::default();
         simulation.spawn("send", send(near.clone()));
-        simulation.spawn("receive", receive(far.clone(), received.clone()));
-        Self { line, received, connections: [near, far], _endpoints: [sender, receiver], simulation }
+        simulation.spawn("receive", receive(streams, received.clone()));
+        Self { line, received, connections: [near, far], _nodes: [sender, receiver], simulation }
     }
 
     fn play(&self, fault: &str) {
@@ -112,8 +115,8 @@ async fn send(connection: Connection) {
     while stream.write_chunk(&mut pattern.clone()).await.is_ok() {}
 }
 
-async fn receive(connection: Connection, received: Arc<AtomicUsize>) {
-    let mut stream = connection.accept_stream().await.unwrap();
+async fn receive(mut streams: IncomingStreams, received: Arc<AtomicUsize>) {
+    let mut stream = streams.next().await.unwrap().stream;
     let pattern = pattern().repeat(2);
     while let Ok(Some(chunk)) = stream.read_chunk().await {
         for part in chunk.chunks(PERIOD) {

@@ -21,7 +21,7 @@ fn start(seed: u64, transports: &[Transport], faults: &[&str]) -> (Simulation, [
         Node::builder(Identity::from_ed25519_seed([number; 32])).serve_perf(u64::MAX).build(runtime).unwrap()
     });
     let addrs = Vec::from_iter(transports.iter().map(|transport| transport.at((simulation.ip(2), 4001).into())));
-    addrs.iter().for_each(|addr| _ = simulation.block_on(nodes[1].listen(addr)).unwrap().unwrap());
+    addrs.iter().for_each(|addr| _ = simulation.block_on(nodes[1].bind(addr)).unwrap().unwrap());
     play(&simulation, faults);
     (simulation, nodes, addrs)
 }

@@ -14,7 +14,7 @@ pub(crate) fn node(simulation: &Simulation, number: u8, configure: impl FnOnce(N
 }
 
 fn listen(simulation: &Simulation, node: &Node, port: u16) -> Multiaddr {
-    simulation.block_on(node.listen(&Quic.at((Ipv4Addr::UNSPECIFIED, port).into()))).unwrap().unwrap()
+    simulation.block_on(node.bind(&Quic.at((Ipv4Addr::UNSPECIFIED, port).into()))).unwrap().unwrap()
 }
 
 /// Starts the first host, and returns its public address.

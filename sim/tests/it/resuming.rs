@@ -38,7 +38,7 @@ impl Pair {
         let pair = Self { simulation, nodes, transport };
         for (host, node) in (1..).zip(&pair.nodes) {
             for transport in [Tcp, Quic] {
-                pair.within(SECOND, node.listen(&transport.at((pair.simulation.ip(host), 4001).into()))).unwrap();
+                pair.within(SECOND, node.bind(&transport.at((pair.simulation.ip(host), 4001).into()))).unwrap();
             }
         }
         drop(pair.within(SECOND, pair.nodes[1].connect_to(&pair.first_addr())).unwrap());

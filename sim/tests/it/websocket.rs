@@ -11,7 +11,7 @@ use septa_sim::Simulation;
 
 fn start(simulation: &Simulation, number: u8, transports: &[Transport]) -> (Node, Vec<Multiaddr>) {
     let node = Node::builder(Identity::from_ed25519_seed([number; 32])).build(simulation.host("node")).unwrap();
-    let listen = |it: &Transport| simulation.block_on(node.listen(&it.at((simulation.ip(number.into()), 80).into())));
+    let listen = |it: &Transport| simulation.block_on(node.bind(&it.at((simulation.ip(number.into()), 80).into())));
     let addrs = transports.iter().map(|transport| listen(transport).unwrap().unwrap()).collect();
     (node, addrs)
 }
@@ -20,7 +20,7 @@ fn start(simulation: &Simulation, number: u8, transports: &[Transport]) -> (Node
 fn each_transport_of_a_port_stops_by_itself() {
     let (simulation, mut numbers) = (Simulation::new(1), 2..);
     let (node, addrs) = start(&simulation, 1, &[Tcp, WebSocket]);
-    assert!(simulation.block_on(node.listen(&addrs[1])).unwrap().is_err());
+    assert!(simulation.block_on(node.bind(&addrs[1])).unwrap().is_err());
     for stopped in 0..=2 {
         let is_served = |addr: &&Multiaddr| {
             let (dialer, _) = start(&simulation, numbers.next().unwrap(), &[]);
@@ -30,7 +30,7 @@ fn each_transport_of_a_port_stops_by_itself() {
         assert_eq!(node.listen_addrs(), addrs[stopped..]);
         assert!(addrs.get(stopped).is_none_or(|addr| node.stop_listening(addr)));
     }
-    simulation.block_on(node.listen(&addrs[1])).unwrap().unwrap();
+    simulation.block_on(node.bind(&addrs[1])).unwrap().unwrap();
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub(super) async fn start() -> Result<(Septa, String), Failure> {
     }
     let node =
         septa_tokio::build_node(septa_driver::Node::builder(septa_driver::adapter::new_identity()?).config(config))?;
-    let address = node.listen(&LOOPBACK.parse()?).await?.to_string();
+    let address = node.bind(LOOPBACK).await?.to_string();
     Ok((Septa { dht: Dht::with_values(&node, dht::Config::new(PROTOCOL)?, Values::any())?, node }, address))
 }
 

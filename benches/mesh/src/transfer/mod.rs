@@ -34,7 +34,7 @@ const IROH_RACE: &str = "IROH_RACE";
 pub(crate) async fn end(variant: &str, store: &str, file: &str, ticket: Option<&str>) -> Result<(), Failure> {
     let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity()?))?;
     let Some(ticket) = ticket else {
-        let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
+        let address = node.bind("/ip4/127.0.0.1/tcp/0").await?;
         return match variant {
             SEPTA => septa::serve(&node, &address, store, file).await,
             _ => stream::serve(&node, &address, file, variant == FILE_STREAM).await,

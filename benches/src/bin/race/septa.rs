@@ -1,15 +1,16 @@
 //! Septa on tokio, with its defaults.
 
-use std::{io, marker::PhantomData, sync::Arc};
+use std::{collections::BTreeMap, io, marker::PhantomData, sync::Arc};
 
 use septa_core::{
     Identity, ProtocolId,
     connection::{self, Congestion, DialSecurity},
+    node::{Config, Rate, RateLimits},
     yamux,
 };
 use septa_driver::{
-    AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Limits, Listener, NodeBuilder, Runtime as _,
-    Stream, expected_peer,
+    CloseReason, Connection, Node, NodeBuilder, Runtime as _, Stream,
+    node::{Event, EventFilter, EventKind, IncomingStreams, Subscription},
 };
 use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages, local_ip};
 use septa_tokio::TokioRuntime;
@@ -22,10 +23,6 @@ pub(crate) trait Setup: Send + Sync + 'static {
 
     fn listen_addr() -> String {
         format!("/ip4/{}/{}", local_ip(), Self::TRANSPORT)
-    }
-
-    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
-        builder
     }
 
     fn node(builder: NodeBuilder) -> NodeBuilder {
@@ -46,10 +43,6 @@ impl Setup for OverQuic {
 pub(crate) struct WithTls;
 
 impl Setup for WithTls {
-    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
-        builder.dial_security(DialSecurity::Tls)
-    }
-
     fn node(builder: NodeBuilder) -> NodeBuilder {
         builder.dial_security(DialSecurity::Tls)
     }
@@ -60,30 +53,50 @@ pub(crate) struct WithBbr<S>(PhantomData<S>);
 impl<S: Setup> Setup for WithBbr<S> {
     const TRANSPORT: &str = S::TRANSPORT;
 
-    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
-        builder.congestion(Congestion::Bbr)
+    fn node(builder: NodeBuilder) -> NodeBuilder {
+        S::node(builder).congestion(Congestion::Bbr)
     }
 }
 
-pub(crate) struct Septa<S>(Endpoint, PhantomData<S>);
+/// More connections and streams than any scenario opens.
+const MAX: usize = 16 * 1024;
+
+/// A node keeps one connection to each peer, so each dial comes from a new node.
+pub(crate) struct Septa<S> {
+    connections: connection::Config,
+    setup: PhantomData<S>,
+}
 
 impl<S: Setup> Septa<S> {
-    fn build(adjust: fn(EndpointBuilder) -> EndpointBuilder) -> Result<Self, Failure> {
+    fn start(&self, config: Config) -> Result<Node, Failure> {
         let identity = Identity::generate(TokioRuntime::current()?.seed());
-        let builder = S::endpoint(adjust(Endpoint::builder(identity).serve([PROTOCOL])));
-        Ok(Self(septa_tokio::build(builder)?, PhantomData))
+        let builder = Node::builder(identity).config(config).connection_config(self.connections.clone());
+        Ok(septa_tokio::build_node(S::node(builder))?)
     }
 }
 
-/// Allows more connections and streams than `--scale` opens, and a full window for each.
-fn raise_limits(builder: EndpointBuilder) -> EndpointBuilder {
-    const MAX: usize = 16 * 1024;
+/// Admits any number of clients that a scenario starts, although all have one IP address.
+pub(crate) fn for_crowd() -> Config {
+    let rate = Rate::per_second(1_000_000);
+    let rates = RateLimits { prefix: rate, overall: rate, ..RateLimits::handshakes() };
+    Config {
+        max_connections: MAX,
+        max_inbound: MAX,
+        high_watermark: MAX,
+        max_per_prefix: MAX as u32,
+        max_pending_per_prefix: Config::default().max_pending_inbound,
+        connect_rates: rates,
+        handshake_rates: rates,
+        ..Config::default()
+    }
+}
+
+/// Allows more streams than `--scale` opens, and a full window for each.
+fn for_many_streams() -> connection::Config {
     let budget = 2 * MAX * yamux::INITIAL_WINDOW as usize;
     let memory = yamux::MemoryPool::new(yamux::MemoryLimits { hard_cap: budget, ..Default::default() });
     let yamux = Arc::new(yamux::Config { max_streams: MAX, memory_budget: budget, memory, ..Default::default() });
-    builder
-        .limits(Limits { max_connections: MAX, ..Default::default() })
-        .connection_config(connection::Config { yamux, ..Default::default() })
+    connection::Config { yamux, ..Default::default() }
 }
 
 impl<S: Setup> Network for Septa<S> {
@@ -92,23 +105,27 @@ impl<S: Setup> Network for Septa<S> {
     type Messages = StreamMessages<Self>;
 
     fn new() -> Result<Self, Failure> {
-        Self::build(|builder| builder)
+        Ok(Self { connections: connection::Config::default(), setup: PhantomData })
     }
 
     fn for_scenario(scenario: Scenario) -> Result<Self, Failure> {
-        if scenario == Scenario::Scale { Self::build(raise_limits) } else { Self::new() }
+        if scenario == Scenario::Scale {
+            Ok(Self { connections: for_many_streams(), setup: PhantomData })
+        } else {
+            Self::new()
+        }
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = self.0.listen(&S::listen_addr().parse()?).await?;
-        let address = listener.local_addr().with_peer(self.0.peer_id())?;
-        tokio::spawn(accept::<S>(listener, server));
-        Ok(address.to_string())
+        let node = self.start(for_crowd())?;
+        let events = node.subscribe(EventFilter::new().kind(EventKind::Opened).kind(EventKind::Closed));
+        tokio::spawn(count_connections(events, server.clone()));
+        tokio::spawn(serve::<S>(node.accept(PROTOCOL)?, server));
+        Ok(node.bind(S::listen_addr()).await?.to_string())
     }
 
     async fn dial(&self, address: &str) -> Result<Connection, Failure> {
-        let address = address.parse()?;
-        Ok(self.0.connect(&address, expected_peer(&address)?).await?)
+        Ok(self.start(Config::default())?.connect_to(&address.parse()?).await?)
     }
 
     async fn open(connection: &Connection) -> Result<Stream, Failure> {
@@ -132,28 +149,27 @@ impl<S: Setup> Network for Septa<S> {
     }
 }
 
-async fn accept<S: Setup>(listener: Listener, server: Arc<Server>) {
-    loop {
-        match listener.accept().await {
-            Ok(connection) => drop(tokio::spawn(serve::<S>(connection, server.clone()))),
-            Err(AcceptError::ShutDown) => return,
-            Err(error) => server.failed(error),
+async fn count_connections(mut events: Subscription, server: Arc<Server>) {
+    let mut open = BTreeMap::new();
+    while let Some(event) = events.next().await {
+        match event {
+            Event::Opened { connection, .. } => {
+                open.insert(connection, server.connection());
+            }
+            Event::Closed { connection, reason, .. } => {
+                open.remove(&connection);
+                if reason != (CloseReason::Remote { code: 0 }) {
+                    server.failed(format_args!("a connection was lost: {reason}"));
+                }
+            }
+            _ => {}
         }
     }
 }
 
-async fn serve<S: Setup>(connection: Connection, server: Arc<Server>) {
-    let _counted = server.connection();
-    let reason = loop {
-        match connection.accept_stream().await {
-            Ok(stream) => {
-                let server = server.clone();
-                tokio::spawn(async move { server.serve::<Septa<S>>(stream).await });
-            }
-            Err(reason) => break reason,
-        }
-    };
-    if !matches!(reason, CloseReason::Remote { code: 0 }) {
-        server.failed(format_args!("a connection was lost: {reason}"));
+async fn serve<S: Setup>(mut streams: IncomingStreams, server: Arc<Server>) {
+    while let Some(inbound) = streams.next().await {
+        let server = server.clone();
+        tokio::spawn(async move { server.serve::<Septa<S>>(inbound.stream).await });
     }
 }

@@ -2,15 +2,15 @@
 
 use std::{marker::PhantomData, sync::Arc};
 
-use septa_core::{Format, Identity, PeerId, node::Config};
+use septa_core::{Format, Identity, PeerId};
 use septa_driver::{
     Node, Runtime as _,
     requests::{RequestOptions, TypedRequests},
 };
-use septa_race_scenarios::{CROWD, Calls, Failure, Job, Server};
+use septa_race_scenarios::{Calls, Failure, Job, Server};
 use septa_tokio::TokioRuntime;
 
-use crate::septa::Setup;
+use crate::septa::{Setup, for_crowd};
 
 /// With `IS_NAMED`, it uses `requests(..).typed(..)` in place of `typed_requests`.
 pub(crate) struct SeptaCalls<S, const IS_NAMED: bool> {
@@ -32,22 +32,11 @@ impl<S: Setup, const IS_NAMED: bool> SeptaCalls<S, IS_NAMED> {
     }
 }
 
-/// Admits a crowd that comes from one address.
-fn for_crowd() -> Config {
-    let max = 2 * CROWD;
-    let mut config = Config { max_connections: max, max_inbound: max, max_per_prefix: max as u32, ..Config::default() };
-    for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
-        rates.prefix.burst = max as u32;
-        rates.overall.burst = max as u32;
-    }
-    config
-}
-
 impl<S: Setup, const IS_NAMED: bool> Calls for SeptaCalls<S, IS_NAMED> {
     async fn listen(server: Arc<Server>) -> Result<String, Failure> {
         let (node, requests) = Self::start()?;
         requests.serve(move |_peer, job| std::future::ready(server.mirror(job)));
-        Ok(node.listen(&S::listen_addr().parse()?).await?.to_string())
+        Ok(node.bind(S::listen_addr()).await?.to_string())
     }
 
     async fn dial(address: &str) -> Result<Self, Failure> {

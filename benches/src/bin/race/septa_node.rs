@@ -33,7 +33,7 @@ impl<S: Setup, const IS_BATCHED: bool> Network for SeptaNode<S, IS_BATCHED> {
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let address = self.node.listen(&S::listen_addr().parse()?).await?;
+        let address = self.node.bind(S::listen_addr()).await?;
         tokio::spawn(count(self.channel.clone(), server, IS_BATCHED));
         Ok(address.to_string())
     }

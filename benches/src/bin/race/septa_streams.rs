@@ -32,7 +32,7 @@ impl Network for SeptaStreams {
                 Ok(())
             }
         })?;
-        Ok(self.0.listen(&WithTls::listen_addr().parse()?).await?.to_string())
+        Ok(self.0.bind(WithTls::listen_addr()).await?.to_string())
     }
 
     async fn dial(&self, address: &str) -> Result<(Node, PeerId), Failure> {

@@ -60,7 +60,7 @@ impl Application {
         // Round trips are those of keep-alive pings.
         Arc::make_mut(&mut connection.yamux).keep_alive.as_mut().unwrap().interval = Duration::from_millis(100);
         let node = septa_tokio::build_node(builder.config(config).connection_config(connection)).unwrap();
-        let address = node.listen(&ANY_PORT[1].parse().unwrap()).await.unwrap();
+        let address = node.bind(ANY_PORT[1]).await.unwrap();
         let requests = node.requests("echo", RequestOptions::default()).unwrap();
         let rate = Rate { burst: 100, interval: Duration::from_millis(10) };
         requests.set_inbound_limits(InboundLimits::default().per_peer(rate));
@@ -183,7 +183,7 @@ impl Load {
             visitor.shutdown_gracefully(DEADLINE).await.unwrap();
             // And one that an application dials.
             let visitor = septa_tokio::build_node(builder()).unwrap();
-            let address = visitor.listen(&ANY_PORT[1].parse().unwrap()).await.unwrap();
+            let address = visitor.bind(ANY_PORT[1]).await.unwrap();
             host.connect_to(&address).await.unwrap();
             host.remove_peer(visitor.peer_id()).unwrap();
             visitor.shutdown_gracefully(DEADLINE).await.unwrap();

@@ -60,7 +60,7 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
         "--listen: cannot use",
         "--zone: give one value",
         "--zone: cannot use \"'a'\"",
-        "`zone` can have at most",
+        "zone can have at most",
     ];
     for words in expected {
         assert_fails(output.clone(), 2, words);

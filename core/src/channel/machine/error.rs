@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use crate::{
-    FormatError, PeerId, ProtocolId,
-    channel::{ConfigErrors, InvalidChannelName, message::TooLong},
+    FormatError, InvalidConfig, PeerId, ProtocolId,
+    channel::{InvalidChannelName, message::TooLong},
     machine::AcceptError,
 };
 
@@ -17,7 +17,7 @@ pub enum ChannelError {
     Name(#[from] InvalidChannelName),
     /// The options are not valid.
     #[error("invalid channel options: {0}")]
-    Config(#[from] ConfigErrors),
+    Config(#[from] InvalidConfig),
     /// This option is zero, which would let no message pass.
     #[error("invalid channel options: {name} must not be zero")]
     Zero {

@@ -11,7 +11,6 @@ mod name;
 mod outbox;
 mod outbox_line;
 mod outbox_model;
-mod rpc;
 
 fn peer(number: u8) -> crate::PeerId {
     crate::PeerId::from_bytes(&[&[0x12, 32][..], &[number; 32]].concat()).unwrap()

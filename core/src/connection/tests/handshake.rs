@@ -908,6 +908,6 @@ fn an_automatic_peer_answers_na_and_is_ready_alone() {
 fn a_handshake_without_time_is_a_mistake() {
     let config = Config { handshake: HandshakeMode::Application { timeout: Duration::ZERO }, ..Config::default() };
     let errors = config.validate().unwrap_err();
-    assert!(errors.iter().eq([&ConfigError::ZeroTimeout { name: "handshake.timeout" }]));
+    assert!(errors.iter().eq(["handshake.timeout must not be zero"]));
     assert_eq!(Config { handshake: HandshakeMode::APPLICATION, ..Config::default() }.validate(), Ok(()));
 }

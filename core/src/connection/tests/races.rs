@@ -463,7 +463,7 @@ fn a_negotiation_message_fits_the_smallest_quota() {
     assert_eq!(config.dialer.validate(), Ok(()));
     Arc::make_mut(&mut config.dialer.yamux).send_quota = MIN_SEND_QUOTA - 1;
     let errors = config.dialer.validate().unwrap_err();
-    assert_eq!(errors.iter().collect::<Vec<_>>(), [&ConfigError::SendQuotaTooSmall]);
+    assert_eq!(errors.iter().collect::<Vec<_>>(), ["yamux.send_quota must be at least 1024 bytes"]);
     Arc::make_mut(&mut config.dialer.yamux).send_quota = MIN_SEND_QUOTA;
     let mut pair = Pair::open(config);
     let now = pair.now;

@@ -24,12 +24,10 @@ const AT_ONCE: Duration = Duration::from_millis(50);
 enum Kind {
     Named,
     Exchange,
-    /// A request of Python.
-    Binding,
     Open,
 }
 
-const KINDS: [Kind; 4] = [Kind::Named, Kind::Exchange, Kind::Binding, Kind::Open];
+const KINDS: [Kind; 3] = [Kind::Named, Kind::Exchange, Kind::Open];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Call {
@@ -58,7 +56,6 @@ fn requests(kind: Kind, host: usize) -> Requests {
     let options = RequestOptions::default();
     match kind {
         Kind::Exchange => Requests::exchanges(peer(host), JOB, options).unwrap(),
-        Kind::Binding => Requests::named(peer(host), "job", options).unwrap().for_binding(true),
         Kind::Named | Kind::Open => Requests::named(peer(host), "job", options).unwrap(),
     }
 }
@@ -194,12 +191,9 @@ fn a_kept_peer_is_waited_for_each_time() {
 }
 
 #[test]
-fn a_peer_that_was_never_connected_is_waited_for_only_by_the_requests_of_rust_and_c() {
+fn a_peer_that_was_never_connected_is_not_waited_for() {
     for kind in KINDS {
         let mut world = World::new(kind, Intent::Dormant);
-        if matches!(kind, Kind::Named | Kind::Exchange) {
-            world.assert_waits_in_vain();
-        }
         world.assert_fails_at_once(None);
     }
 }
@@ -232,10 +226,10 @@ fn a_call_that_is_told_to_wait_does_so_for_any_peer() {
 
 #[test]
 fn a_request_without_a_deadline_waits_for_the_default_timeout_unless_its_peer_is_kept() {
-    for (kind, timeout) in [(Kind::Named, TIMEOUT), (Kind::Exchange, TIMEOUT), (Kind::Binding, 3 * TIMEOUT)] {
+    for kind in [Kind::Named, Kind::Exchange] {
         let mut world = World::after_departure(kind, Intent::Dormant);
         let call = world.call(None, Duration::MAX);
-        assert_eq!(world.outcome(call, timeout - SECOND), None, "{kind:?}");
+        assert_eq!(world.outcome(call, TIMEOUT - SECOND), None, "{kind:?}");
         assert_eq!(world.outcome(call, 2 * SECOND), Some(Err("not_connected")), "{kind:?}");
         world.assert_fails_at_once(None);
 
@@ -272,14 +266,51 @@ fn a_call_that_its_caller_gives_up_has_waited_in_vain_for_all_kinds_of_calls() {
 }
 
 #[test]
-fn a_request_without_a_dial_of_its_own_does_not_fail_early() {
-    let mut world = World::new(Kind::Named, Intent::Dormant);
-    let node = world.net.hosts[0].node_mut();
-    node.remove_peer(world.net.now, peer(1));
-    node.add_peer(world.net.now, peer(1), &[], Intent::Dormant).unwrap();
-    world.assert_waits_in_vain();
-    world.assert_waits_in_vain();
-    world.assert_fails_at_once(Some(false));
+fn a_new_peer_without_an_address_is_not_waited_for() {
+    for kind in KINDS {
+        let mut world = World::new(kind, Intent::Dormant);
+        world.net.hosts[0].node_mut().remove_peer(world.net.now, peer(1));
+        world.assert_fails_at_once(None);
+    }
+}
+
+#[test]
+fn a_call_waits_for_a_client_whose_end_of_the_connection_has_just_opened() {
+    for kind in KINDS {
+        let mut world = World::new(kind, Intent::Dormant);
+        world.net.hosts[0].node_mut().remove_peer(world.net.now, peer(1));
+        world.start_server();
+        world.net.hosts[1].node_mut().add_peer(world.net.now, peer(0), &[addr(0)], Intent::Persistent).unwrap();
+        assert!(world.net.run(SECOND, |net| net.hosts[1].connection_to(&peer(0)).is_some()));
+        assert_eq!(world.net.hosts[0].connection_to(&peer(1)), None);
+        assert_eq!(world.call_and_wait(None).0, Ok(()), "{kind:?}");
+    }
+}
+
+#[test]
+fn a_client_without_an_address_is_waited_for_once_after_each_connection() {
+    for kind in KINDS {
+        let mut world = World::new(kind, Intent::Dormant);
+        world.net.hosts[0].node_mut().remove_peer(world.net.now, peer(1));
+        let dial_in = |world: &mut World| {
+            world.start_server();
+            world.net.hosts[1].node_mut().add_peer(world.net.now, peer(0), &[addr(0)], Intent::Persistent).unwrap();
+        };
+        dial_in(&mut world);
+        world.net.wait(SECOND);
+        world.stop_server();
+        assert!(!world.net.hosts[0].node().book().contains(&peer(1)));
+
+        let call = world.call(None, TIMEOUT);
+        assert_eq!(world.outcome(call, SECOND), None, "{kind:?}");
+        dial_in(&mut world);
+        assert_eq!(world.outcome(call, 2 * SECOND), Some(Ok(())), "{kind:?}");
+
+        world.stop_server();
+        world.assert_waits_in_vain();
+        let (outcome, took) = world.call_and_wait(None);
+        assert!(outcome.is_err() && took <= SECOND, "{kind:?}: {outcome:?} after {took:?}");
+    }
 }
 
 #[test]
@@ -304,8 +335,8 @@ fn a_call_that_is_told_not_to_wait_dials_once_for_the_successor_of_a_peer_that_i
 }
 
 #[test]
-fn a_disconnect_ends_the_calls_that_need_a_known_peer() {
-    for kind in [Kind::Binding, Kind::Open] {
+fn a_disconnect_ends_the_waiting_calls() {
+    for kind in KINDS {
         let mut world = World::after_departure(kind, Intent::Persistent);
         let call = world.call(None, TIMEOUT);
         assert_eq!(world.outcome(call, SECOND), None);
@@ -315,17 +346,10 @@ fn a_disconnect_ends_the_calls_that_need_a_known_peer() {
 }
 
 #[test]
-fn the_first_dial_uses_up_the_timeout_only_in_a_binding_that_says_so() {
+fn the_first_dial_uses_up_the_timeout() {
+    let mut world = World::new(Kind::Named, Intent::Dormant);
+    world.start_server();
     // A handshake takes longer than this, and a response does not.
-    let timeout = Duration::from_millis(25);
-    for (times_first_dial, outcome) in [(true, Err("not_connected")), (false, Ok(()))] {
-        let mut world = World::new(Kind::Binding, Intent::Dormant);
-        let host = &mut world.net.hosts[0];
-        host.stop(world.net.now, world.requests);
-        world.requests = host.run(world.net.now, requests(Kind::Named, 0).for_binding(times_first_dial)).unwrap();
-        world.start_server();
-
-        let call = world.call(None, timeout);
-        assert_eq!(world.outcome(call, SECOND), Some(outcome));
-    }
+    let call = world.call(None, Duration::from_millis(25));
+    assert_eq!(world.outcome(call, SECOND), Some(Err("not_connected")));
 }

@@ -120,6 +120,7 @@ fn a_shutdown_sends_what_is_queued_and_closes_the_machines() {
     let (chat, asking) = (channels(net, &ChannelOptions::default()), exchanges(net));
     net.hosts[0][chat[0]].try_send(peer(1), "first").unwrap();
     let id = net.hosts[0][asking[0]].request(net.now, peer(2), "?", 60 * SECOND).unwrap();
+    net.hosts[0][asking[0]].set_wait_for_ready(id, true);
     net.wait(SECOND);
     net.hosts[0][chat[0]].try_send(peer(1), "last").unwrap();
     net.hosts[0].shutdown_gracefully(net.now, SECOND / 2);

@@ -205,7 +205,7 @@ fn the_builder_checks_its_settings_and_restores_a_book() {
     let mut config = connection::Config::default();
     Arc::make_mut(&mut config.yamux).send_quota = 0;
     let built = builder(CLIENT).connection_config(config).build(net.now);
-    assert_matches!(built, Err(BuildError::ConnectionConfig(_)));
+    assert_matches!(built, Err(BuildError::Config(_)));
 
     let wall = WallTime::from_secs(1_000_000);
     let snapshot = net.hosts[CLIENT].node().snapshot(net.now, wall);

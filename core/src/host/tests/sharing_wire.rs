@@ -9,11 +9,11 @@ use super::{
 };
 use crate::{
     ProtocolId,
-    channel::{message::encode, rpc::PART_LEN},
+    channel::message::encode,
     connection::{self, ReadError, codes::stream::PROTOCOL_VIOLATION},
     host::{Running, StreamId},
     node::UndeliveredCause,
-    requests::{RequestOptions, Requests},
+    requests::{RequestOptions, Requests, rpc::PART_LEN},
     testing::hosts::{Net, peer},
 };
 

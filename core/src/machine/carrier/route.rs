@@ -81,11 +81,6 @@ impl Route {
         Some(connection)
     }
 
-    /// Whether the last look for a [connection](Self::connection) has found none.
-    pub(crate) fn is_absent(&self) -> bool {
-        self.is_absent
-    }
-
     /// Returns what keeps the calls up to `last_call` from the peer, after a look for a connection. `None` while nothing
     /// has failed.
     pub(crate) fn setback(&mut self, io: &mut Io<'_>, peer: PeerId, last_call: u64) -> Option<Setback> {

@@ -5,8 +5,11 @@
 //! | the peer | a call |
 //! |---|---|
 //! | is kept | waits |
+//! | has been connected | waits, but not for ever |
 //! | was waited for in vain, and has not connected since | fails with its own dial |
-//! | is any other | waits, but not for ever |
+//! | is new | fails with its own dial, because that usually fails for a wrong address |
+//! | has no address | also waits while an inbound handshake runs, which can be that of the peer |
+//! | was disconnected by the application | fails |
 
 use core::time::Duration;
 
@@ -38,10 +41,6 @@ pub(crate) struct Waiter {
 /// How a kind of call waits if its caller has not chosen.
 #[derive(Clone, Copy)]
 pub(crate) struct Defaults {
-    /// Whether it waits only for a peer that can be dialed, and that is kept or has been connected.
-    ///
-    /// A first dial usually fails for a wrong address, which its user wants to learn at once.
-    pub(crate) needs_known_peer: bool,
     /// The longest wait for a kept peer, unless the call's deadline comes first.
     pub(crate) max_wait_if_kept: Duration,
     /// The longest wait for any other peer, unless the call's deadline comes first.
@@ -121,12 +120,6 @@ impl Waiting {
         is_due
     }
 
-    /// Whether a call that needs a known peer waits beyond its own dial.
-    pub(crate) fn is_expected(&self, call: u64) -> bool {
-        let Standing { is_kept, has_connected, .. } = self.standing;
-        is_kept || (has_connected && call <= self.last_early_call)
-    }
-
     /// Decides on the call with the number `call`.
     pub(crate) fn decide(
         &mut self,
@@ -136,15 +129,16 @@ impl Waiting {
         waiter: &mut Waiter,
         defaults: Defaults,
     ) -> Decision {
-        let is_reachable = matches!(setback, Setback::Leaving | Setback::DialFailed | Setback::Busy);
-        let waits = match waiter.wait_for_ready {
-            Some(true) => return Decision::Wait,
-            Some(false) => false,
+        let Standing { is_kept, has_connected, may_be_arriving, .. } = self.standing;
+        let is_early = call <= self.last_early_call;
+        let waits = match (waiter.wait_for_ready, setback) {
+            (Some(true), _) => return Decision::Wait,
+            (Some(false), _) | (None, Setback::Dismissed) => false,
             // A busy peer shows that its address is right. One that closes without naming a limit is still waited for only
             // once, because a proxy before a stopped server does the same.
-            None if defaults.needs_known_peer && setback != Setback::Busy => is_reachable && self.is_expected(call),
-            // Without a dial, the peer can only come by itself. Failing at once would make a loop of retries spin.
-            None => !is_reachable || self.standing.is_kept || call <= self.last_early_call,
+            (None, Setback::Busy) => is_kept || is_early,
+            (None, Setback::NotDialed) if may_be_arriving => true,
+            (None, _) => is_kept || (has_connected && is_early),
         };
         if !waits {
             if setback == Setback::Dismissed || call <= self.last_failed_call {

@@ -4,9 +4,10 @@ use core::{net::IpAddr, time::Duration};
 
 use super::{prefix::SIZES, token_bucket::TokenBucket};
 use crate::{
-    Instant, Multiaddr,
+    Instant, InvalidConfig, Multiaddr,
     collections::{OrdMap, OrdSet},
-    node::{InvalidValue, InvalidValues, Prefix, Rate, Scope},
+    node::{Prefix, Rate, Scope},
+    validation::Checker,
 };
 
 /// Number of full buckets that each check drops. A check adds at most one, so dropping two shrinks the table.
@@ -54,12 +55,12 @@ impl RateLimits {
     }
 
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        self.prefix.validate_into(&mut errors, "prefix.burst", "prefix.interval");
-        self.overall.validate_into(&mut errors, "overall.burst", "overall.interval");
-        errors.refuse(self.max_prefixes == 0, InvalidValue::Zero { name: "max_prefixes" });
-        errors.into_result()
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        self.prefix.validate_into(&mut check, "prefix.burst", "prefix.interval");
+        self.overall.validate_into(&mut check, "overall.burst", "overall.interval");
+        check.nonzero([("max_prefixes", self.max_prefixes)]);
+        check.finish()
     }
 }
 

@@ -2,10 +2,7 @@
 
 use core::time::Duration;
 
-use crate::{
-    Instant,
-    node::{InvalidValue, InvalidValues},
-};
+use crate::{Instant, validation::Checker};
 
 /// Longest time that an empty bucket can take to refill. A slower rate limit would amount to a ban.
 pub const MAX_FILL_TIME: Duration = Duration::from_secs(24 * 60 * 60);
@@ -25,10 +22,10 @@ impl Rate {
         Self { burst: count, interval: Duration::from_secs(1).checked_div(count).unwrap_or(MAX_FILL_TIME) }
     }
 
-    pub(crate) fn validate_into(&self, errors: &mut InvalidValues, burst: &'static str, interval: &'static str) {
-        errors.refuse(self.burst == 0, InvalidValue::Zero { name: burst });
-        errors.not_zero(interval, self.interval);
-        errors.not_more(interval, "MAX_FILL_TIME / burst", self.fill_time() <= MAX_FILL_TIME);
+    pub(crate) fn validate_into(&self, check: &mut Checker, burst: &'static str, interval: &'static str) {
+        check.nonzero([(burst, self.burst)]);
+        check.nonzero([(interval, self.interval)]);
+        check.ordered(interval, "MAX_FILL_TIME / burst", self.fill_time() <= MAX_FILL_TIME);
     }
 
     /// Takes a token from a bucket that will be full at `full_at`. Returns the new `full_at`, or `None` if the bucket

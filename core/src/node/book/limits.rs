@@ -1,9 +1,6 @@
 //! Limits of a [`Book`](super::Book), and the cost of its entries.
 
-use crate::{
-    multiaddr,
-    node::{InvalidValue, InvalidValues},
-};
+use crate::{InvalidConfig, multiaddr, validation::Checker};
 
 /// Bytes that a peer without addresses or metadata counts towards [`BookLimits::max_bytes`].
 pub const PEER_COST: usize = 256;
@@ -46,13 +43,11 @@ impl Default for BookLimits {
 
 impl BookLimits {
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        for (name, limit) in [("book.max_peers", self.max_peers), ("book.max_addrs", self.max_addrs)] {
-            errors.refuse(limit == 0, InvalidValue::Zero { name });
-        }
-        errors.not_more("the maximum size of one peer", "book.max_bytes", self.largest_peer() <= self.max_bytes);
-        errors.into_result()
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.nonzero([("book.max_peers", self.max_peers), ("book.max_addrs", self.max_addrs)]);
+        check.ordered("the maximum size of one peer", "book.max_bytes", self.largest_peer() <= self.max_bytes);
+        check.finish()
     }
 
     /// The cost of a peer that reaches all its limits.

@@ -14,6 +14,7 @@ use crate::{
         Action, DialFailure, Event, Misbehaviour, Node, Undelivered,
         dial::race::{Priority, Target},
         peers::transition::Input,
+        standing::MAX_DEPARTED,
     },
     span,
     trace::Span,
@@ -184,6 +185,9 @@ impl Node {
         self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
         if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {
             known.connections.retain(|other| *other != id);
+        }
+        if let Some(peer) = entry.peer.filter(|peer| was_open && !self.book.contains(peer)) {
+            self.departed.insert(self.now, peer, MAX_DEPARTED.min(self.config.max_cooling));
         }
 
         self.circuit_closed(id);

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::node::InvalidValues;
+use crate::{InvalidConfig, validation::Checker};
 
 /// The delays between failed dials of a peer.
 ///
@@ -33,12 +33,11 @@ impl Default for Backoff {
 
 impl Backoff {
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        errors.not_zero("backoff.initial", self.initial);
-        errors.not_zero("backoff.reset_after", self.reset_after);
-        errors.not_more("backoff.initial", "backoff.max", self.initial <= self.max);
-        errors.into_result()
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.nonzero([("backoff.initial", self.initial), ("backoff.reset_after", self.reset_after)]);
+        check.ordered("backoff.initial", "backoff.max", self.initial <= self.max);
+        check.finish()
     }
 
     /// Returns the delay after `failures` earlier failures, with jitter from the 64 bits of `random`.

@@ -33,73 +33,50 @@ pub(crate) enum Priority {
     Failing,
 }
 
-/// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
+/// Queued addresses `A` and running attempts `T`.
 ///
 /// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger
 /// delay, or as soon as an attempt fails. The race has failed when no address is queued and no attempt is in progress.
 #[derive(Debug)]
-pub struct Race<A, T> {
+struct Race<A, T> {
     waiting: VecDeque<A>,
     /// The oldest first.
     attempts: Vec<T>,
     /// When the next address can start.
     next: Instant,
-    /// When the oldest attempt must give its slot to the next address, if no other slot becomes free.
-    evict_at: Option<Instant>,
 }
 
 impl<A, T> Race<A, T> {
     /// Creates a race whose first address can start at `now`.
-    pub fn new(now: Instant, waiting: VecDeque<A>) -> Self {
-        Self { waiting, attempts: Vec::new(), next: now, evict_at: None }
+    fn new(now: Instant, waiting: VecDeque<A>) -> Self {
+        Self { waiting, attempts: Vec::new(), next: now }
     }
 
     /// Whether no address is queued and none is being tried.
-    pub fn has_failed(&self) -> bool {
+    fn has_failed(&self) -> bool {
         self.waiting.is_empty() && self.attempts.is_empty()
     }
 
-    /// The running attempts, the oldest first.
-    pub fn attempts_mut(&mut self) -> &mut [T] {
-        &mut self.attempts
-    }
-
     /// When the next address can start; `None` if none is queued.
-    pub fn next_start(&self) -> Option<Instant> {
+    fn next_start(&self) -> Option<Instant> {
         (!self.waiting.is_empty()).then_some(self.next)
     }
 
     /// Takes the next address, if there is one and it can start now.
-    pub fn take_next(&mut self, now: Instant) -> Option<A> {
+    fn take_next(&mut self, now: Instant) -> Option<A> {
         if self.next > now { None } else { self.waiting.pop_front() }
     }
 
     /// Adds an attempt. The next address can start at `next`.
-    pub fn begin(&mut self, attempt: T, next: Instant) {
+    fn begin(&mut self, attempt: T, next: Instant) {
         self.attempts.push(attempt);
         self.next = next;
     }
 
-    /// Holds the next address back until `next`.
-    pub fn postpone(&mut self, next: Instant) {
-        self.next = next;
-    }
-
     /// Ends an attempt. The next address can then start at once.
-    pub fn end(&mut self, index: usize, now: Instant) -> Option<T> {
+    fn end(&mut self, index: usize, now: Instant) -> Option<T> {
         self.next = self.next.min(now);
-        self.evict_at = None;
         if index < self.attempts.len() { Some(self.attempts.remove(index)) } else { None }
-    }
-
-    /// Handles the lack of a slot for the next address: postpones it, or ends and returns the oldest attempt.
-    ///
-    /// Each address gets an equal share of the time until `deadline`, so that a silent one cannot use up all of it.
-    pub fn make_room(&mut self, now: Instant, deadline: Instant) -> Option<T> {
-        let shares = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX).saturating_add(1);
-        let share = deadline.saturating_duration_since(now).checked_div(shares).unwrap_or_default();
-        self.next = *self.evict_at.get_or_insert(now.saturating_add(share));
-        if self.next > now { None } else { self.end(0, now) }
     }
 }
 

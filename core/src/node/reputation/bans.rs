@@ -3,12 +3,13 @@
 use core::{net::IpAddr, time::Duration};
 
 use crate::{
-    Instant, PeerId,
+    Instant, InvalidConfig, PeerId,
     collections::{OrdMap, OrdSet},
     node::{
-        Ban, BanPhase, BanReason, BanRecord, BanSubject, InvalidValue, InvalidValues, Misbehaviour, Prefix, WallTime,
-        dial::backoff::doubled, store::dirty::Changed,
+        Ban, BanPhase, BanReason, BanRecord, BanSubject, Misbehaviour, Prefix, WallTime, dial::backoff::doubled,
+        store::dirty::Changed,
     },
+    validation::Checker,
 };
 
 /// Duration of automatic bans and the maximum number of bans.
@@ -42,12 +43,12 @@ impl Default for BanConfig {
 
 impl BanConfig {
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        errors.not_zero("bans.base", self.base);
-        errors.not_more("bans.base", "bans.max", self.base <= self.max);
-        errors.refuse(self.max_entries == 0, InvalidValue::Zero { name: "bans.max_entries" });
-        errors.into_result()
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.nonzero([("bans.base", self.base)]);
+        check.ordered("bans.base", "bans.max", self.base <= self.max);
+        check.nonzero([("bans.max_entries", self.max_entries)]);
+        check.finish()
     }
 }
 

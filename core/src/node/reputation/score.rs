@@ -3,12 +3,12 @@
 use core::{fmt, time::Duration};
 
 use crate::{
-    Instant,
+    Instant, InvalidConfig,
     channel::handshake::{self, Party},
     connection::{CloseReason, HandshakeRefusal, ProtocolError},
-    identity, multistream,
-    node::{InvalidValue, InvalidValues},
-    noise, tls, yamux,
+    identity, multistream, noise, tls,
+    validation::Checker,
+    yamux,
 };
 
 /// The highest score. Bounds the number of half-lives until a score has decayed.
@@ -213,13 +213,13 @@ impl Default for ScoreConfig {
 
 impl ScoreConfig {
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), InvalidValues> {
-        let mut errors = InvalidValues::default();
-        errors.not_zero("score.half_life", self.half_life);
-        errors.refuse(self.graylist == 0, InvalidValue::Zero { name: "score.graylist" });
-        errors.not_more("score.graylist", "score.ban", self.graylist <= self.ban);
-        errors.not_more("score.ban", "MAX_SCORE", self.ban <= MAX_SCORE);
-        errors.into_result()
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.nonzero([("score.half_life", self.half_life)]);
+        check.nonzero([("score.graylist", self.graylist)]);
+        check.ordered("score.graylist", "score.ban", self.graylist <= self.ban);
+        check.ordered("score.ban", "MAX_SCORE", self.ban <= MAX_SCORE);
+        check.finish()
     }
 
     fn threshold(&self, value: u32) -> Option<Threshold> {

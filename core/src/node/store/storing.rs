@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::ban_age::BanAge;
 use crate::{
-    Instant, PeerId, Seed,
-    node::{Book, Config, Intent, InvalidValues, Node, Restored, Snapshot, WallTime},
+    Instant, InvalidConfig, PeerId, Seed,
+    node::{Book, Config, Intent, Node, Restored, Snapshot, WallTime},
 };
 
 impl Node {
@@ -23,7 +23,7 @@ impl Node {
         seed: Seed,
         snapshot: Snapshot,
         wall: WallTime,
-    ) -> Result<(Self, Restored), InvalidValues> {
+    ) -> Result<(Self, Restored), InvalidConfig> {
         let mut node = Self::new(config, local, now, seed)?;
         node.ban_age = BanAge::restored(&snapshot, now, wall);
         let (book, restored) = Book::restore(node.config.book, snapshot.peers, now, wall);

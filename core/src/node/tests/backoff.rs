@@ -45,7 +45,7 @@ fn all_values_that_cannot_work_are_named_at_once() {
     let backoff = Backoff { initial: Duration::ZERO, max: SECOND, reset_after: Duration::ZERO };
     assert_eq!(
         backoff.validate().unwrap_err().to_string(),
-        "backoff.initial must be more than zero; backoff.reset_after must be more than zero"
+        "backoff.initial must not be zero; backoff.reset_after must not be zero"
     );
     let backoff = Backoff { initial: SECOND * 2, max: SECOND, reset_after: SECOND };
     assert_eq!(backoff.validate().unwrap_err().to_string(), "backoff.initial must not be more than backoff.max");

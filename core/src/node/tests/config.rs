@@ -1,17 +1,18 @@
 //! Which limits cannot work.
 
+use alloc::string::String;
 use core::time::Duration;
 use std::{string::ToString, vec::Vec};
 
-use crate::node::{Config, InvalidValue};
+use crate::node::Config;
 
-fn wrong(config: Config) -> Vec<InvalidValue> {
-    config.validate().err().map(|errors| errors.iter().cloned().collect()).unwrap_or_default()
+fn wrong(config: Config) -> Vec<String> {
+    config.validate().err().map(|errors| errors.iter().map(String::from).collect()).unwrap_or_default()
 }
 
 #[test]
 fn everything_that_is_wrong_is_said_at_once() {
-    assert_eq!(wrong(Config::default()), []);
+    assert!(wrong(Config::default()).is_empty());
     let config = Config {
         transient_attempts: 0,
         max_dials: 0,
@@ -30,8 +31,8 @@ fn everything_that_is_wrong_is_said_at_once() {
 #[test]
 fn the_side_that_does_not_decide_waits_at_least_as_long_as_the_other_asks() {
     let config = |millis| Config { settle_timeout: Duration::from_millis(millis), ..Config::default() };
-    assert_eq!(wrong(config(1000)), []);
-    assert_eq!(wrong(config(999)), [InvalidValue::Order { lower: "1 s", upper: "settle_timeout" }]);
+    assert!(wrong(config(1000)).is_empty());
+    assert_eq!(wrong(config(999)), ["1 s must not be more than settle_timeout"]);
 }
 
 #[test]

@@ -4,7 +4,8 @@ use proptest::prelude::*;
 
 use crate::{
     Instant,
-    node::{InvalidValues, MAX_FILL_TIME, Rate, admission::token_bucket::TokenBucket},
+    node::{MAX_FILL_TIME, Rate, admission::token_bucket::TokenBucket},
+    validation::Checker,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -70,9 +71,9 @@ fn at_the_end_of_time_a_bucket_refuses_rather_than_grants() {
 #[test]
 fn rates_that_cannot_work_are_refused() {
     let wrong = |burst, interval| {
-        let mut errors = InvalidValues::default();
-        Rate { burst, interval }.validate_into(&mut errors, "burst", "interval");
-        errors.iter().count()
+        let mut check = Checker::default();
+        Rate { burst, interval }.validate_into(&mut check, "burst", "interval");
+        check.finish().map_or_else(|errors| errors.iter().count(), |()| 0)
     };
     assert_eq!(wrong(0, Duration::ZERO), 2);
     assert_eq!(wrong(2, MAX_FILL_TIME / 2), 0);

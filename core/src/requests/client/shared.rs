@@ -6,12 +6,12 @@ use core::{mem, slice, time::Duration};
 use super::{Client, Outbound};
 use crate::{
     PeerId,
-    channel::rpc::{self, PART_LEN},
     connection::Tracking,
     machine::Io,
     multiaddr::Protocol,
     requests::{
         outbound::Multiplexed,
+        rpc::{self, PART_LEN},
         setup::Setup,
         sharing::{PERIOD, Sharing},
     },

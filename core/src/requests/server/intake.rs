@@ -4,10 +4,9 @@ use core::mem;
 
 use crate::{
     PeerId,
-    channel::rpc::answering::Load,
     collections::{OrdMap, OrdSet},
     machine::UniqueQueue,
-    requests::RequestOptions,
+    requests::{RequestOptions, rpc::answering::Load},
     room::GiveBack,
     shares::{Share, Shares},
     stream_id::StreamId,

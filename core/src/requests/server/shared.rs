@@ -6,7 +6,7 @@ use core::task::Poll;
 use super::{Inbound, Server};
 use crate::{
     Instant, PeerId,
-    channel::{rpc::answering::Ending, transmit::Source},
+    channel::transmit::Source,
     connection::{
         Tracking,
         codes::stream::{DISCARDED, NOT_HANDLED},
@@ -15,6 +15,7 @@ use crate::{
     machine::{Io, report_loss},
     node::UndeliveredCause,
     requests::{
+        rpc::answering::Ending,
         setup::Setup,
         sharing::{READY, reason_of},
     },

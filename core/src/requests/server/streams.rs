@@ -6,10 +6,7 @@ use core::{mem, task::Poll, time::Duration};
 use super::{Inbound, Server, responses::Responses};
 use crate::{
     Instant, PeerId,
-    channel::{
-        rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
-        transmit::Source,
-    },
+    channel::transmit::Source,
     connection::{
         Tracking,
         codes::stream::{NO_ERROR, NOT_HANDLED, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
@@ -17,7 +14,10 @@ use crate::{
     grace::Grace,
     machine::{Failure, InboundLimits, Io, Verdict, report_loss},
     node::UndeliveredCause,
-    requests::setup::{CHUNKS_PER_TURN, Setup},
+    requests::{
+        rpc::answering::{Ending, Mode, Offer, Permit, RequestStream, Step},
+        setup::{CHUNKS_PER_TURN, Setup},
+    },
     stream_id::StreamId,
     time::earlier,
 };

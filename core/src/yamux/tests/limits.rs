@@ -5,8 +5,8 @@ use std::{vec, vec::Vec};
 
 use super::support::*;
 use crate::yamux::{
-    Config, ConfigError, Event, FLOOD_INTERVAL, KeepAlive, MAX_UNREAD_WITHOUT_PLACE, MAX_WITHOUT_PLACE, MemoryLimits,
-    MemoryPool, OpenError, Session, Violation, WriteError,
+    Config, Event, FLOOD_INTERVAL, KeepAlive, MAX_UNREAD_WITHOUT_PLACE, MAX_WITHOUT_PLACE, MemoryLimits, MemoryPool,
+    OpenError, Session, Violation, WriteError,
     header::Kind::{Ping, WindowUpdate},
 };
 
@@ -328,20 +328,23 @@ fn a_drained_session_gives_its_spare_blocks_back_at_the_next_tick() {
 #[test]
 fn the_default_limits_are_valid_and_all_errors_are_reported_at_once() {
     assert_eq!(Config::default().validate(), Ok(()));
-    let only = |config: Config| config.validate().unwrap_err().iter().cloned().collect::<Vec<_>>();
-    assert_eq!(only(Config { max_streams: 513, ..Config::default() }), [ConfigError::OverBudget]);
+    let assert_only = |config: Config, words: &str| {
+        let errors = config.validate().unwrap_err();
+        assert!(errors.iter().map(|error| error.contains(words)).eq([true]), "{errors}");
+    };
+    assert_only(Config { max_streams: 513, ..Config::default() }, "exceeds memory_budget");
     let extra = 32 * 1024 * 1024 - 256 * 1024;
     let tight = Config { memory_budget: 64 * 1024 * 1024 + extra, ..Config::default() };
     assert_eq!(tight.validate(), Ok(()));
-    assert_eq!(only(Config { memory_budget: tight.memory_budget - 1, ..tight }), [ConfigError::WindowOverBudget]);
+    assert_only(Config { memory_budget: tight.memory_budget - 1, ..tight }, "no room for max_window");
     let untuned = Config { memory_budget: 64 * 1024 * 1024, max_window: 256 * 1024, ..Config::default() };
     assert_eq!(untuned.validate(), Ok(()));
-    assert_eq!(only(Config { max_window: 256 * 1024 - 1, ..untuned }), [ConfigError::WindowTooSmall]);
+    assert_only(Config { max_window: 256 * 1024 - 1, ..untuned }, "max_window must be at least");
     let pool = |window_loans, hard_cap| MemoryPool::new(MemoryLimits { window_loans, hard_cap });
     let least = Config { memory: pool(272 * 1024, 272 * 1024), ..Config::default() };
     assert_eq!(least.validate(), Ok(()));
-    assert_eq!(only(Config { memory: pool(272 * 1024 + 1, 272 * 1024), ..least.clone() }), [ConfigError::LoansOverCap]);
-    assert_eq!(only(Config { memory: pool(0, 272 * 1024 - 1), ..least }), [ConfigError::HardCapTooSmall]);
+    assert_only(Config { memory: pool(272 * 1024 + 1, 272 * 1024), ..least.clone() }, "lends more");
+    assert_only(Config { memory: pool(0, 272 * 1024 - 1), ..least }, "at least 272 KiB");
     let zero = Some(KeepAlive { interval: Duration::ZERO, timeout: Duration::from_secs(1) });
     let wrong = Config {
         max_streams: usize::MAX,
@@ -353,11 +356,11 @@ fn the_default_limits_are_valid_and_all_errors_are_reported_at_once() {
     };
     let errors = wrong.validate().unwrap_err();
     let expected = [
-        ConfigError::Zero("send_quota"),
-        ConfigError::Zero("keep_alive"),
-        ConfigError::FrameBodyTooLong,
-        ConfigError::WindowTooSmall,
-        ConfigError::OverBudget,
+        "send_quota must not be zero",
+        "keep_alive must not be zero",
+        "max_frame_body",
+        "max_window must be at least",
+        "exceeds memory_budget",
     ];
-    assert!(errors.iter().eq(&expected), "{errors}");
+    assert!(errors.iter().zip(expected).map(|(error, words)| error.contains(words)).eq([true; 5]), "{errors}");
 }

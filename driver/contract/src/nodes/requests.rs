@@ -103,8 +103,8 @@ pub fn a_request_needs_a_peer_with_the_protocol(ends: &Ends) {
             let [alice, bob] = pair.apart(Setup::default()).await;
             let near = alice.requests(mode, RequestOptions::default());
             assert_eq!(near.request(&bob, b"?", MOMENT).await, Err(RequestError::NotConnected { peer: bob.id }));
-            let (unsupported, connected) = join(near.request(&bob, b"?", LONG), alice.connect(&bob.addr)).await;
-            assert_eq!((unsupported, connected), (Err(RequestError::Unsupported { peer: bob.id }), Ok(())));
+            assert_eq!(alice.connect(&bob.addr).await, Ok(()));
+            assert_eq!(near.request(&bob, b"?", LONG).await, Err(RequestError::Unsupported { peer: bob.id }));
             let far = bob.requests(mode, RequestOptions::default());
             select(pin!(ask(&near, &bob, 100)), pin!(answer(&far, &alice))).await;
             end([&alice, &bob]).await;

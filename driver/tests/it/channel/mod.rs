@@ -49,7 +49,7 @@ async fn connected_to(nodes: &Nodes, number: usize) {
 }
 
 async fn listen(nodes: &Nodes, number: usize) -> Multiaddr {
-    nodes.nodes[number].listen(&nodes.addr(number as u32)).await.unwrap()
+    nodes.nodes[number].bind(&nodes.addr(number as u32)).await.unwrap()
 }
 
 async fn message(channel: &Channel) -> (PeerId, Vec<u8>) {

@@ -34,7 +34,7 @@ impl Site {
         let mut site = Self { simulation: Simulation::new(1), nodes: Vec::new() };
         for (host, seed) in (1..).zip(identities) {
             let node = Node::builder(identity(seed)).build(site.simulation.host(&format!("node {host}"))).unwrap();
-            site.run(node.listen(&site.addr(host))).unwrap();
+            site.run(node.bind(&site.addr(host))).unwrap();
             site.nodes.push(node);
         }
         site

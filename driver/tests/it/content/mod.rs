@@ -73,7 +73,7 @@ impl Row {
         let mut row = Self { simulation, nodes: Vec::new(), root: root.unwrap() };
         for seed in 1..=count {
             let node = Node::builder(identity(seed)).build(row.simulation.host(&format!("node {seed}"))).unwrap();
-            row.run(node.listen(&Multiaddr::from_socket_addr((row.simulation.ip(seed.into()), 1).into()))).unwrap();
+            row.run(node.bind(&Multiaddr::from_socket_addr((row.simulation.ip(seed.into()), 1).into()))).unwrap();
             if let Some(previous) = row.nodes.last() {
                 row.run(node.connect_to(&previous.listen_addrs()[0])).unwrap();
             }

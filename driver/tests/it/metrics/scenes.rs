@@ -166,7 +166,7 @@ pub(super) fn using_two_relays() -> Vec<Snapshot> {
     let _relays = [2, 3].map(|host| {
         let relay = stage.peer(|builder| builder.serve_relay(RelayConfig::default()));
         let public = Multiaddr::from_socket_addr((stage.simulation.make_public(host), 4002).into());
-        let (addr, id) = (stage.run(relay.listen(&public)).unwrap(), relay.peer_id());
+        let (addr, id) = (stage.run(relay.bind(&public)).unwrap(), relay.peer_id());
         // Only a relay that is in use is dialed from the listener's port.
         let circuit = addr.to_circuit().unwrap().with_peer(absent(9)).unwrap();
         stage.run(stage.node.connect_to(&circuit)).unwrap_err();

@@ -105,6 +105,6 @@ fn start(simulation: &Simulation, host: u32, configure: impl FnOnce(NodeBuilder)
     let runtime = simulation.host("node");
     let node = configure(Node::builder(Identity::generate(runtime.seed()))).build(runtime).unwrap();
     let addr = Multiaddr::from_socket_addr((simulation.ip(host), PORT).into());
-    simulation.block_on(node.listen(&addr)).unwrap().unwrap();
+    simulation.block_on(node.bind(&addr)).unwrap().unwrap();
     node
 }

@@ -38,7 +38,7 @@ fn a_peer_that_arrives_over_ipv6_learns_the_ipv4_address_unless_the_user_has_nam
         Internet::run(async |internet| {
             let bob = internet.start(internet.ip(1), configure).await;
             let alice = internet.start(internet.ip(2), plain).await;
-            bob.listen(&tcp(Ipv6Addr::UNSPECIFIED.into())).await.unwrap();
+            bob.bind(&tcp(Ipv6Addr::UNSPECIFIED.into())).await.unwrap();
 
             let addr = tcp(internet.ip6(1)).with_peer(bob.peer_id()).unwrap();
             let connection = alice.connect_to(&addr).await.unwrap();

@@ -101,7 +101,7 @@ fn a_request_passes_uploads_and_downloads() {
                 let client = internet.public(|node| node.dial_security(security)).await;
                 let server = internet.public(|node| node).await;
                 server.serve_echo();
-                server.listen(&format!("/ip4/0.0.0.0/tcp/80{suffix}").parse().unwrap()).await.unwrap();
+                server.bind(format!("/ip4/0.0.0.0/tcp/80{suffix}")).await.unwrap();
                 let addr = server.addr.to_string().replace("/4001", &format!("/80{suffix}")).parse().unwrap();
                 let idle = idle_round_trip(internet, &client, &addr).await;
 

@@ -133,7 +133,7 @@ impl Internet {
         let runtime = self.add_host();
         let node = configure(Node::builder(Identity::generate(runtime.seed()))).build(runtime).unwrap();
         self.nodes.borrow_mut().push(node.clone());
-        node.listen(&tcp(Ipv4Addr::UNSPECIFIED.into())).await.unwrap();
+        node.bind(&tcp(Ipv4Addr::UNSPECIFIED.into())).await.unwrap();
         TestNode { addr: tcp(ip).with_peer(node.peer_id()).unwrap(), private, node }
     }
 }

@@ -37,7 +37,7 @@ fn strangers_reach_the_mapped_ports_and_autonat_confirms_them() {
     Internet::run(async |internet| {
         let relay = internet.relay(RelayConfig::default()).await;
         let home = internet.behind(SYMMETRIC, |node| node.port_mapping(true)).await;
-        home.listen(&Transport::Quic.at(([0; 4], PORT).into())).await.unwrap();
+        home.bind(&Transport::Quic.at(([0; 4], PORT).into())).await.unwrap();
         let reachability = home.reachability().await;
         let addrs = home.mapped_addrs().await.unwrap();
         assert_eq!(addrs.len(), 2);

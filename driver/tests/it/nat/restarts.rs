@@ -27,7 +27,7 @@ fn relay_identity() -> Identity {
 
 async fn start_relay(runtime: Arc<dyn Runtime>, latest: Arc<Mutex<Option<Node>>>) {
     let node = Node::builder(relay_identity()).serve_relay(RelayConfig::default()).build(runtime).unwrap();
-    node.listen(&tcp(Ipv4Addr::UNSPECIFIED.into())).await.unwrap();
+    node.bind(&tcp(Ipv4Addr::UNSPECIFIED.into())).await.unwrap();
     *latest.lock().unwrap() = Some(node);
 }
 

@@ -29,7 +29,7 @@ fn a_peer_is_reached_by_the_one_address_of_many_that_can_be_dialed() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         let addrs = printed("10.0.0.2", &bob.peer_id().to_string());
         assert_eq!(addrs.len(), 17);
         let mut refused = alice.subscribe(EventFilter::new().kind(EventKind::AddrRefused));
@@ -67,10 +67,10 @@ fn an_address_that_a_peer_pushes_enters_the_book() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        alice.listen(&nodes.addr(0)).await.unwrap();
+        alice.bind(&nodes.addr(0)).await.unwrap();
         bob.add_peer(alice.peer_id(), &[nodes.addr(0)], Intent::Persistent).unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         let addrs = alice.known_peer(&bob.peer_id()).into_iter().flat_map(|known| known.addrs).map(|known| known.addr);
         assert_eq!(Vec::from_iter(addrs), [nodes.addr(1)]);

@@ -86,7 +86,7 @@ fn a_node_lives_on_when_its_clock_jumps_either_way() {
     let node = Node::builder(Identity::from_ed25519_seed([50; 32])).build(clock.clone()).unwrap();
     nodes.serve_echo(&bob);
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let mut seen = states(&node, bob.peer_id());
         node.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();
         until(&mut seen, PeerState::Established).await;

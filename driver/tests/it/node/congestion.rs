@@ -20,7 +20,7 @@ fn a_node_goes_on_and_reports_the_refusal_once() {
 
     nodes.run(async {
         for (number, peer) in (0..).zip(&nodes.nodes) {
-            let addr = peer.listen(&nodes.addr(number)).await.unwrap();
+            let addr = peer.bind(&nodes.addr(number)).await.unwrap();
             node.connect_to(&addr).await.unwrap();
         }
     });
@@ -41,7 +41,7 @@ fn an_event_loop_reports_the_refusal_once() {
     let mut failures = Vec::new();
     nodes.run(async {
         for (number, peer) in (0..).zip(&nodes.nodes) {
-            let addr = peer.listen(&nodes.addr(number)).await.unwrap();
+            let addr = peer.bind(&nodes.addr(number)).await.unwrap();
             host.node_mut().dial_addr(runtime.now(), &addr, Scope::Machine).unwrap();
         }
         while let Ok(event) = runtime.timeout(LONG, sockets.next(&mut host)).await {

@@ -22,7 +22,7 @@ fn two_nodes_reach_each_other_and_exchange_data() {
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             let connection = alice.connect_to(&addr).await.unwrap();
             assert_eq!(connection.peer_id(), bob.peer_id());
             assert_eq!(alice.state(&bob.peer_id()), PeerState::Established, "{conditions:?}");
@@ -45,8 +45,8 @@ fn both_dial_at_once_and_one_connection_stays() {
         nodes.serve_echo(&alice);
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let near = alice.listen(&nodes.addr(0)).await.unwrap();
-            let far = bob.listen(&nodes.addr(1)).await.unwrap();
+            let near = alice.bind(&nodes.addr(0)).await.unwrap();
+            let far = bob.bind(&nodes.addr(1)).await.unwrap();
             let (one, other) = join(alice.connect_to(&far), bob.connect_to(&near)).await;
             one.unwrap();
             other.unwrap();
@@ -68,7 +68,7 @@ fn both_dial_at_once_and_one_connection_stays() {
 fn an_address_where_another_peer_listens_fails_and_says_so() {
     let nodes = Nodes::new(calm(), 3);
     nodes.run(async {
-        let addr = nodes.nodes[1].listen(&nodes.addr(1)).await.unwrap();
+        let addr = nodes.nodes[1].bind(&nodes.addr(1)).await.unwrap();
         let (peer, carol) = (nodes.peer(2), nodes.peer(1));
         assert_eq!(addr.peer_id(), Some(carol));
         nodes.nodes[0].add_peer(peer, &[nodes.addr(1)], Intent::Dormant).unwrap();
@@ -115,7 +115,7 @@ fn a_connected_peer_is_reached_although_the_book_has_no_room_for_it() {
     nodes.run(async {
         bob.add_peer(nodes.peer(2), &[], Intent::Dormant).unwrap();
         bob.protect(nodes.peer(2), true).unwrap();
-        alice.connect_to(&bob.listen(&nodes.addr(1)).await.unwrap()).await.unwrap();
+        alice.connect_to(&bob.bind(&nodes.addr(1)).await.unwrap()).await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         assert_eq!(bob.known_peers(), [nodes.peer(2)]);
         bob.connect(alice.peer_id()).await.unwrap();
@@ -129,7 +129,7 @@ fn a_protocol_is_served_as_long_as_somebody_accepts_it() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         alice.connect_to(&addr).await.unwrap();
         let refused = async |node: &septa_driver::Node| {
             let mut stream = node.open_stream(&bob.peer_id(), &[ECHO]).await.unwrap();
@@ -165,7 +165,7 @@ fn streams_that_nobody_takes_are_bounded_for_each_connection_and_in_all() {
     let nodes = Nodes::with(calm(), 3, |_, builder| builder.limits(limits));
     let bob = nodes.nodes[0].clone();
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(0)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(0)).await.unwrap();
         let mut waiting = bob.accept(ECHO).unwrap();
         let mut streams = Vec::new();
         for node in &nodes.nodes[1..] {
@@ -205,7 +205,7 @@ fn the_waiting_streams_of_a_peer_that_is_out_are_not_accepted() {
         let nodes = Nodes::new(calm(), 3);
         let bob = nodes.nodes[0].clone();
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(0)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(0)).await.unwrap();
             let mut waiting = bob.accept(ECHO).unwrap();
             let mut streams = Vec::new();
             for node in &nodes.nodes[1..] {
@@ -234,7 +234,7 @@ fn a_banned_peer_is_cut_off_and_not_let_in_again() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let connection = alice.connect_to(&addr).await.unwrap();
         bob.ban(alice.peer_id(), None).unwrap();
         connection.closed().await;
@@ -251,8 +251,8 @@ fn a_peer_that_has_called_can_be_called_back() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = alice.listen(&nodes.addr(0)).await.unwrap();
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = alice.bind(&nodes.addr(0)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         bob.connect_to(&addr).await.unwrap();
         // They tell each other who and where they are.
         nodes.sleep(Duration::from_secs(1)).await;
@@ -272,7 +272,7 @@ fn a_full_node_refuses_more_and_takes_them_when_there_is_room() {
         Config { max_connections: 2, max_inbound: 1, high_watermark: 2, low_watermark: 1, ..Config::default() };
     let nodes = Nodes::with(calm(), 3, |_, builder| builder.config(config.clone()));
     nodes.run(async {
-        let addr = nodes.nodes[0].listen(&nodes.addr(0)).await.unwrap();
+        let addr = nodes.nodes[0].bind(&nodes.addr(0)).await.unwrap();
         nodes.nodes[1].connect_to(&addr).await.unwrap();
         assert_denied(nodes.nodes[2].connect_to(&addr).await).await;
         nodes.nodes[1].disconnect(nodes.peer(0)).unwrap();

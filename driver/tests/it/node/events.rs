@@ -18,7 +18,7 @@ fn a_filter_lets_through_what_it_names() {
         let mut established = alice.subscribe(EventFilter::new().kind(EventKind::State).state(PeerState::Established));
         let mut opened = alice.subscribe(EventFilter::new().kind(EventKind::Opened).kind(EventKind::Closed));
         for number in [1, 2] {
-            let addr = nodes.nodes[number].listen(&nodes.addr(number as u32)).await.unwrap();
+            let addr = nodes.nodes[number].bind(&nodes.addr(number as u32)).await.unwrap();
             alice.connect_to(&addr).await.unwrap();
         }
         alice.disconnect(nodes.peer(1)).unwrap();
@@ -49,9 +49,9 @@ fn a_slow_subscriber_loses_its_oldest_events_but_no_latest_state() {
     nodes.run(async {
         let mut slow = alice.events();
         let mut quick = alice.events();
-        let bob = nodes.nodes[1].listen(&nodes.addr(1)).await.unwrap();
+        let bob = nodes.nodes[1].bind(&nodes.addr(1)).await.unwrap();
         for number in 2..12 {
-            let addr = nodes.nodes[number].listen(&nodes.addr(number as u32)).await.unwrap();
+            let addr = nodes.nodes[number].bind(&nodes.addr(number as u32)).await.unwrap();
             alice.connect_to(&addr).await.unwrap();
         }
         let mut seen = states(&alice, nodes.peer(1));
@@ -87,7 +87,7 @@ fn subscriptions_end_with_the_node_and_tell_all_until_then() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let mut events = alice.events();
         drop(alice.events());
         alice.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();

@@ -18,7 +18,7 @@ fn a_node_shuts_down_when_its_last_guard_is_dropped() {
     let host = nodes.hosts[1].clone();
     nodes.run(async {
         let guard = bob.shutdown_on_drop();
-        let addr = guard.listen(&nodes.addr(1)).await.unwrap();
+        let addr = guard.bind(&nodes.addr(1)).await.unwrap();
         let mut seen = states(&alice, bobs_id);
         alice.connect_to(&addr).await.unwrap();
         // A handle that does not hold it.
@@ -44,7 +44,7 @@ fn a_node_without_a_guard_runs_on_when_its_handles_are_dropped() {
     let bob = nodes.nodes.pop().unwrap();
     let (alice, bobs_id) = (nodes.nodes[0].clone(), bob.peer_id());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         drop(bob);
         nodes.sleep(Duration::from_secs(60)).await;
         alice.connect_to(&addr).await.unwrap().ping().await.unwrap();

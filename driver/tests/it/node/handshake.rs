@@ -25,7 +25,7 @@ fn both_applications_talk_and_accept_each_other() {
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             let near = async {
                 let connection = alice.next_handshake().await.unwrap();
                 assert_eq!(alice.state(&connection.peer_id()), PeerState::Connected);
@@ -62,7 +62,7 @@ fn a_rejected_peer_hears_it_and_stays_away_for_a_while() {
     let nodes = nodes(calm());
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let far = async { bob.next_handshake().await.unwrap().reject(7, "not today") };
         let near = async { alice.next_handshake().await.unwrap().finalize().await };
         let (reached, (rejected, finalized)) = join(alice.connect_to(&addr), join(far, near)).await;
@@ -86,7 +86,7 @@ fn a_connection_that_is_over_does_not_wait_for_the_application() {
         let nodes = nodes(conditions);
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             alice.connect_to(&addr).await.unwrap_err();
             nodes.sleep(Duration::from_secs(20)).await;
             assert!(bob.next_handshake().now_or_never().is_none(), "{conditions:?}");
@@ -100,7 +100,7 @@ fn a_handshake_that_nobody_makes_times_out() {
     let nodes = nodes(calm());
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let begin = nodes.simulation.now();
         let (connected, late) = join(alice.connect_to(&addr), bob.next_handshake()).await;
         let error = connected.unwrap_err();

@@ -16,7 +16,7 @@ fn connected_peers_are_those_with_an_open_connection() {
         let nodes = Nodes::with(calm(), 3, |_, builder| builder.connection_config(config.clone()));
         let [alice, bob, carol] = [0, 1, 2].map(|number| nodes.nodes[number].clone());
         nodes.run(async {
-            let addr = alice.listen(&nodes.addr(0)).await.unwrap();
+            let addr = alice.bind(&nodes.addr(0)).await.unwrap();
             assert_eq!(alice.connected_peers(), []);
             for other in [&bob, &carol] {
                 other.add_peer(alice.peer_id(), std::slice::from_ref(&addr), Intent::Persistent).unwrap();

@@ -32,7 +32,7 @@ fn a_listener_without_descriptors_says_so_once_and_once_more_when_it_works_again
         for _ in 0..6 {
             fail(&faults.accepts, io::Error::from_raw_os_error(TOO_MANY_FILES));
         }
-        let addr = node.listen(&nodes.addr(0)).await.unwrap();
+        let addr = node.bind(&nodes.addr(0)).await.unwrap();
         let Some(Event::Failing { component, cause }) = events.next().await else { panic!("no event") };
         assert_eq!(component, Component::Listener(addr.clone()));
         assert!(cause.contains(WORDS), "{cause}");
@@ -59,7 +59,7 @@ fn a_listener_whose_task_has_died_says_so() {
     nodes.run(async {
         let mut events = node.subscribe(failures());
         *faults.panics.lock().unwrap() = true;
-        let addr = node.listen(&nodes.addr(0)).await.unwrap();
+        let addr = node.bind(&nodes.addr(0)).await.unwrap();
         let Some(Event::Failing { component, cause }) = events.next().await else { panic!("no event") };
         assert_eq!(component, Component::Listener(addr.clone()));
         assert!(cause.contains("listen on the address again"), "{cause}");
@@ -67,7 +67,7 @@ fn a_listener_whose_task_has_died_says_so() {
         assert!(!health.listeners[0].is_listening && health.listeners[0].error.is_some());
         assert!(node.stop_listening(&addr));
         assert_eq!(events.try_next(), None);
-        node.listen(&nodes.addr(0)).await.unwrap();
+        node.bind(&nodes.addr(0)).await.unwrap();
         assert_eq!(events.next().await, Some(Event::Recovered { component: Component::Listener(addr) }));
         node.shutdown_gracefully(LONG).await.unwrap();
         assert_eq!(events.next().await, None);
@@ -84,7 +84,7 @@ fn stopping_a_listener_that_fails_is_no_failure() {
         let mut events = node.subscribe(failures());
         for round in 0..2 {
             fail(&faults.accepts, io::Error::from_raw_os_error(TOO_MANY_FILES));
-            let addr = node.listen(&nodes.addr(0)).await.unwrap();
+            let addr = node.bind(&nodes.addr(0)).await.unwrap();
             let failing = events.next().await;
             assert_matches!(failing, Some(Event::Failing { .. }), "{round}: {failing:?}");
             assert!(node.stop_listening(&addr));

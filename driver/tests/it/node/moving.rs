@@ -124,7 +124,7 @@ fn both_ends_replace_their_connection_within_seconds_after_one_has_moved() {
         nodes.serve_echo(&alice);
         nodes.run(async {
             for node in &nodes.nodes {
-                node.listen(&"/ip4/0.0.0.0/tcp/4001".parse().unwrap()).await.unwrap();
+                node.bind("/ip4/0.0.0.0/tcp/4001").await.unwrap();
             }
             let (dialer, number) = if has_dialed { (&alice, 1) } else { (&bob, 0) };
             dialer.connect_to(&nodes.addr(number).with_peer(nodes.peer(number as usize)).unwrap()).await.unwrap();

@@ -56,7 +56,7 @@ fn the_peer_of_an_inbound_stream_is_established() {
         let nodes = Nodes::new(conditions, 2);
         let [alice, bob] = [0, 1].map(|number| &nodes.nodes[number]);
         nodes.run(async {
-            let (mut streams, addr) = (bob.accept(ECHO).unwrap(), bob.listen(&nodes.addr(1)).await.unwrap());
+            let (mut streams, addr) = (bob.accept(ECHO).unwrap(), bob.bind(&nodes.addr(1)).await.unwrap());
             let dialing = async {
                 let mut stream = alice.connect_to(&addr).await.unwrap().open_stream(&[ECHO]).await.unwrap();
                 stream.write_all(b"hello").await.unwrap();
@@ -74,7 +74,7 @@ fn the_stream_of_a_connection_that_closes_at_once_arrives() {
     let nodes = Nodes::new(delayed(calm()), 2);
     let [alice, bob] = [0, 1].map(|number| &nodes.nodes[number]);
     nodes.run(async {
-        let (mut streams, addr) = (bob.accept(ECHO).unwrap(), bob.listen(&nodes.addr(1)).await.unwrap());
+        let (mut streams, addr) = (bob.accept(ECHO).unwrap(), bob.bind(&nodes.addr(1)).await.unwrap());
         let dialing = async {
             let connection = alice.connect_to(&addr).await.unwrap();
             let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
@@ -96,7 +96,7 @@ fn the_peer_of_an_application_handshake_is_connected() {
     let nodes = Nodes::with(calm(), 2, |_, builder| builder.connection_config(config.clone()));
     let [alice, bob] = [0, 1].map(|number| &nodes.nodes[number]);
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let near = with_state(alice, bob.peer_id(), alice.next_handshake());
         let far = with_state(bob, alice.peer_id(), bob.next_handshake());
         let (((_, near), (_, far)), _) = join(join(near, far), alice.dial_addr(&addr)).await;

@@ -42,7 +42,7 @@ fn everything_else_waits_until_both_have_greeted_each_other() {
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             let near = async {
                 let connection = alice.next_handshake().await.unwrap();
                 assert_eq!(alice.state(&connection.peer_id()), PeerState::Connected);
@@ -83,7 +83,7 @@ fn a_peer_that_never_finishes_is_turned_away_at_the_deadline() {
     let nodes = nodes(calm());
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let begin = nodes.simulation.now();
         let far = async {
             let connection = bob.next_handshake().await.unwrap();
@@ -115,7 +115,7 @@ fn a_peer_that_is_not_welcome_hears_why_before_the_connection_closes() {
     let nodes = nodes(calm());
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let far = async {
             let connection = bob.next_handshake().await.unwrap();
             let mut stream = connection.accept_stream().await.unwrap();

@@ -60,7 +60,7 @@ fn a_node_that_restarts_finds_its_persistent_peers_and_keeps_its_bans() {
         || Node::builder(Identity::from_ed25519_seed([50; 32])).storage(storage.clone()).build(host.clone()).unwrap();
     let (first, second) = (make(), make);
     let second = nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         first.add_peer(bob.peer_id(), &[addr], Intent::Persistent).unwrap();
         first.ban(carol, Some(Duration::from_secs(3600))).unwrap();
         first.set_metadata(bob.peer_id(), "name", b"bob").unwrap();

@@ -18,7 +18,7 @@ fn a_persistent_peer_whose_connection_is_cut_comes_back_and_no_event_is_lost() {
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             let mut seen = states(&alice, bob.peer_id());
             alice.add_peer(bob.peer_id(), std::slice::from_ref(&addr), Intent::Persistent).unwrap();
             until(&mut seen, PeerState::Established).await;
@@ -52,7 +52,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
     let host = nodes.hosts[1].clone();
     let again = |seed: u8| Node::builder(Identity::from_ed25519_seed([seed; 32])).build(host.clone()).unwrap();
     let impostor = nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let mut seen = states(&alice, bob_id);
         let mut failures = alice.subscribe(EventFilter::new().kind(EventKind::DialFailed));
         alice.add_peer(bob_id, &[addr], Intent::Persistent).unwrap();
@@ -63,7 +63,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
         assert_eq!(attempts[0].why, DialFailure::Refused);
 
         let impostor = again(9);
-        impostor.listen(&nodes.addr(1)).await.unwrap();
+        impostor.bind(&nodes.addr(1)).await.unwrap();
         let Some(Event::DialFailed { attempts, failures: count, .. }) = failures.next().await else { panic!() };
         assert!(count >= 2);
         assert!(attempts[0].why.to_string().contains("peer"), "{}", attempts[0].why);
@@ -71,7 +71,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
         impostor.shutdown_gracefully(LONG).await.unwrap();
 
         let back = again(2);
-        back.listen(&nodes.addr(1)).await.unwrap();
+        back.bind(&nodes.addr(1)).await.unwrap();
         let mut found = states(&back, alice.peer_id());
         until(&mut seen, PeerState::Established).await;
         until(&mut found, PeerState::Established).await;
@@ -100,7 +100,7 @@ fn a_peer_of_its_own_timeout_and_one_that_is_given_up() {
         }
         let took = nodes.simulation.now().saturating_duration_since(begin);
         assert!(took < Duration::from_secs(2), "{took:?}");
-        alice.cancel_reconnect(bob).unwrap();
+        alice.disconnect(bob).unwrap();
         assert_eq!(alice.state(&bob), PeerState::Disconnected);
 
         // Nobody listens there, ever. A transient peer is given up after its attempts.
@@ -122,7 +122,7 @@ fn names_are_resolved_each_time_and_the_addresses_tried_in_turn() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        bob.listen(&nodes.addr(1)).await.unwrap();
+        bob.bind(&nodes.addr(1)).await.unwrap();
         let name = format!("/dns4/bob.example/tcp/4001/p2p/{}", bob.peer_id()).parse().unwrap();
         let error = alice.connect_to(&name).await.unwrap_err();
         assert!(error.to_string().contains("Name or service not known"), "{error}");
@@ -139,7 +139,7 @@ fn the_same_seed_gives_the_same_bytes_and_the_same_order() {
         let nodes = Nodes::new(conditions, 3);
         nodes.serve_echo(&nodes.nodes[0]);
         nodes.run(async {
-            let addr = nodes.nodes[0].listen(&nodes.addr(0)).await.unwrap();
+            let addr = nodes.nodes[0].bind(&nodes.addr(0)).await.unwrap();
             for node in &nodes.nodes[1..] {
                 node.add_peer(nodes.peer(0), std::slice::from_ref(&addr), Intent::Persistent).unwrap();
                 until(&mut states(node, nodes.peer(0)), PeerState::Established).await;

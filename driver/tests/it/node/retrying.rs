@@ -16,7 +16,7 @@ use crate::world::{ECHO, calm};
 fn connected(server: fn(NodeBuilder) -> NodeBuilder) -> Nodes {
     let nodes = Nodes::with(calm(), 2, |number, builder| if number == 1 { server(builder) } else { builder });
     nodes.run(async {
-        let address = nodes.nodes[1].listen(&nodes.addr(1)).await.unwrap();
+        let address = nodes.nodes[1].bind(&nodes.addr(1)).await.unwrap();
         nodes.nodes[0].connect_to(&address).await.unwrap();
     });
     nodes

@@ -27,7 +27,7 @@ fn pair(conditions: Conditions) -> (Nodes, Node, Node, Multiaddr) {
     let world = Nodes::new(conditions, 2);
     let server = world.nodes[0].clone();
     let client = world.nodes[1].clone();
-    let address = world.run(server.listen(&world.addr(0))).unwrap();
+    let address = world.run(server.bind(&world.addr(0))).unwrap();
     (world, server, client, address)
 }
 
@@ -206,7 +206,7 @@ fn open_reaches_a_server_that_has_restarted() {
         let _ = world.run(server.shutdown_gracefully(Duration::ZERO));
         let server = Node::builder(Identity::from_ed25519_seed([1; 32])).build(world.hosts[0].clone()).unwrap();
         server.serve(ECHO, echo).unwrap();
-        world.run(server.listen(&world.addr(0))).unwrap();
+        world.run(server.bind(&world.addr(0))).unwrap();
 
         let response = world.run(ask(&client, &address, b"again"));
         assert_eq!(response.unwrap(), "again");

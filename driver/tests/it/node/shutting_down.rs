@@ -25,14 +25,13 @@ fn after_the_end_every_method_says_so() {
             alice.connect_to(&nodes.addr(1).with_peer(bob).unwrap()).await.unwrap_err(),
             ReachError::ShutDown(ShutDown)
         );
-        assert_eq!(alice.listen(&nodes.addr(0)).await.unwrap_err(), ListenError::ShutDown);
+        assert_eq!(alice.bind(&nodes.addr(0)).await.unwrap_err(), ListenError::ShutDown);
         assert_eq!(alice.open_stream(&bob, &[ECHO]).await.unwrap_err(), OpenError::ShutDown(ShutDown));
         assert_eq!(alice.accept(OTHER).unwrap_err(), AcceptError::ShutDown);
         assert_eq!(alice.ban(bob, None), Err(BanError::ShutDown(ShutDown)));
         assert_eq!(alice.unban(bob), Err(ShutDown));
         assert_eq!(alice.disconnect(bob), Err(ShutDown));
         assert_eq!(alice.remove_peer(bob), Err(ShutDown));
-        assert_eq!(alice.cancel_reconnect(bob), Err(ShutDown));
         assert_eq!(alice.protect(bob, true), Err(PeerError::ShutDown(ShutDown)));
         assert_eq!(alice.set_metadata(bob, "a", b"b"), Err(PeerError::ShutDown(ShutDown)));
         assert_eq!(alice.set_backoff(bob, None), Err(PeerError::ShutDown(ShutDown)));
@@ -53,7 +52,7 @@ fn twenty_shutdowns_at_once_end_together_and_so_does_whoever_waits() {
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             alice.connect_to(&addr).await.unwrap();
             // Waits for a stream that will never come.
             let mut streams = alice.accept(OTHER).unwrap();
@@ -78,7 +77,7 @@ fn what_was_written_arrives_before_the_end() {
         let nodes = Nodes::new(conditions, 2);
         let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
         nodes.run(async {
-            let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+            let addr = bob.bind(&nodes.addr(1)).await.unwrap();
             let mut streams = bob.accept(ECHO).unwrap();
             alice.connect_to(&addr).await.unwrap();
             let mut stream = alice.open_stream(&bob.peer_id(), &[ECHO]).await.unwrap();
@@ -105,7 +104,7 @@ fn a_peer_that_never_answers_is_cut_off_at_the_deadline() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         alice.connect_to(&addr).await.unwrap();
         nodes.simulation.cut_network();
         let begin = nodes.simulation.now();
@@ -123,7 +122,7 @@ fn a_dial_that_hangs_does_not_hold_up_the_end() {
     let nodes = Nodes::new(calm(), 2);
     let alice = nodes.nodes[0].clone();
     nodes.run(async {
-        nodes.nodes[1].listen(&nodes.addr(1)).await.unwrap();
+        nodes.nodes[1].bind(&nodes.addr(1)).await.unwrap();
         nodes.simulation.cut_network();
         alice.add_peer(nodes.peer(1), &[nodes.addr(1)], Intent::Persistent).unwrap();
         nodes.sleep(Duration::from_millis(100)).await;
@@ -141,7 +140,7 @@ fn futures_that_are_dropped_at_any_point_leave_nothing_behind() {
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
     nodes.serve_echo(&bob);
     nodes.run(async {
-        let addr = bob.listen(&nodes.addr(1)).await.unwrap();
+        let addr = bob.bind(&nodes.addr(1)).await.unwrap();
         let (bob_id, protocols) = (bob.peer_id(), [ECHO, OTHER]);
         for polls in 0..12 {
             let mut connect = Box::pin(alice.connect_to(&addr).fuse());

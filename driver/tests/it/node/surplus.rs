@@ -29,8 +29,8 @@ fn a_stream_lives_on_the_surplus_connection_while_it_moves_and_holds_it_no_longe
         nodes.serve_echo(&alice);
         nodes.serve_echo(&bob);
         nodes.run(async {
-            let alices = alice.listen(&nodes.addr(0)).await.unwrap();
-            let bobs = bob.listen(&nodes.addr(1)).await.unwrap();
+            let alices = alice.bind(&nodes.addr(0)).await.unwrap();
+            let bobs = bob.bind(&nodes.addr(1)).await.unwrap();
             alice.add_peer(bob.peer_id(), &[bobs], Intent::Dormant).unwrap();
             bob.add_peer(alice.peer_id(), &[alices], Intent::Dormant).unwrap();
             let (near, far) = join(alice.connect(bob.peer_id()), bob.connect(alice.peer_id())).await;
@@ -63,7 +63,7 @@ fn both_ends_use_the_same_connection_if_one_dials_the_peer_and_its_address_at_on
         let (near, far) = (seed as usize % 2, 1 - seed as usize % 2);
         let (dialer, listener, addr) = (&nodes.nodes[near], &nodes.nodes[far], nodes.addr(far as u32));
         nodes.run(async {
-            listener.listen(&addr).await.unwrap();
+            listener.bind(&addr).await.unwrap();
             dialer.add_peer(listener.peer_id(), std::slice::from_ref(&addr), Intent::Dormant).unwrap();
             let (dialed, connected) = join(dialer.dial_addr(&addr), dialer.connect(listener.peer_id())).await;
             assert_eq!(dialed.unwrap().reached, [listener.peer_id()]);

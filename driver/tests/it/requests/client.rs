@@ -71,7 +71,7 @@ fn a_request_waits_for_a_connection_until_its_deadline() {
     for mode in MODES {
         let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
-            let near = mode.open(&nodes, 0, RequestOptions::default()).unwrap();
+            let near = mode.open(&nodes, 0, RequestOptions::default()).unwrap().with_wait_for_ready(true);
             let far = mode.open(&nodes, 1, RequestOptions::default()).unwrap();
             let (peer, begin) = (nodes.peer(1), nodes.simulation.now());
             let failed = near.request(peer, b"anybody there?", Duration::from_secs(5)).await;

@@ -102,7 +102,7 @@ fn closing_wakes_everybody_at_both_ends() {
             let protocol = requests[0].protocol().clone();
             // One is sent, one waits, one is for somebody who is not there.
             let asking = [b"a", b"b"].map(|body| ask(&nodes, &requests[0], far, body, ENOUGH));
-            let nobody = ask(&nodes, &requests[0], stranger(), b"c", ENOUGH);
+            let nobody = ask(&nodes, &requests[0].clone().with_wait_for_ready(true), stranger(), b"c", ENOUGH);
             let at_peer = taken(&nodes, &requests[1]).await.pop().unwrap();
             // One is out, one is answered.
             let from_peer = ask(&nodes, &requests[1], near, b"d", ENOUGH);
@@ -165,7 +165,7 @@ fn whoever_waits_when_the_node_ends_hears_it() {
             let requests = connected(&nodes, mode, &RequestOptions::default()).await;
             let protocol = requests[0].protocol().clone();
             let asking = ask(&nodes, &requests[0], nodes.peer(1), b"?", ENOUGH);
-            let nobody = ask(&nodes, &requests[0], stranger(), b"?", ENOUGH);
+            let nobody = ask(&nodes, &requests[0].clone().with_wait_for_ready(true), stranger(), b"?", ENOUGH);
             let asked = requests[1].next().await.unwrap();
             let ((asking, nobody), next, ended) =
                 join3(join(asking, nobody), requests[0].next(), nodes.nodes[0].shutdown_gracefully(LONG)).await;

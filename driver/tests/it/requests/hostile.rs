@@ -7,7 +7,7 @@ use futures_util::{
     FutureExt,
     future::{join, join_all},
 };
-use septa_core::channel::rpc;
+use septa_core::requests::rpc;
 use septa_driver::{
     ReadError, Stream, WriteError,
     requests::{RequestError, RequestOptions, Violation},

@@ -153,7 +153,7 @@ fn so_many_peers_are_asked_at_once() {
         let nodes = Nodes::new(calm(), 1);
         nodes.run(async {
             let options = RequestOptions { max_peers: 2, ..RequestOptions::default() };
-            let requests = mode.open(&nodes, 0, options).unwrap();
+            let requests = mode.open(&nodes, 0, options).unwrap().with_wait_for_ready(true);
             let peers: Vec<_> = (100..103).map(|seed| Identity::from_ed25519_seed([seed; 32]).peer_id()).collect();
             let mut asking: Vec<_> = peers[..2].iter().map(|peer| in_line(&requests, *peer, b"?", ENOUGH)).collect();
             let refused = requests.request(peers[2], b"?", ENOUGH).await;

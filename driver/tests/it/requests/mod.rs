@@ -83,7 +83,7 @@ async fn connect(nodes: &Nodes, number: usize) {
 }
 
 async fn listen(nodes: &Nodes, number: usize) -> Multiaddr {
-    nodes.nodes[number].listen(&nodes.addr(number as u32)).await.unwrap()
+    nodes.nodes[number].bind(&nodes.addr(number as u32)).await.unwrap()
 }
 
 /// Answers everything with itself, backwards, until all is closed.

@@ -16,7 +16,7 @@ async fn next(channel: &Channel) -> Vec<u8> {
 #[tokio::test]
 async fn python_and_rust_send_and_answer_each_other() {
     let node = septa_tokio::build_node(Node::builder(septa_driver::adapter::new_identity().unwrap())).unwrap();
-    let address = node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let address = node.bind("/ip4/127.0.0.1/tcp/0").await.unwrap();
     let (channel, requests) =
         (node.channel("chat").unwrap(), node.requests("words", RequestOptions::default()).unwrap());
     let rust = async {

@@ -4,7 +4,7 @@ use septa_core::{
     Role,
     connection::{DialSecurity, Security},
 };
-use septa_driver::EndpointBuilder;
+use septa_driver::NodeBuilder;
 
 use super::{
     connections::expected_security,
@@ -12,11 +12,11 @@ use super::{
 };
 use crate::peer::{Peer, Program};
 
-async fn chosen(septa: EndpointBuilder, role: Role, peer: &mut Peer) -> Security {
+async fn chosen(septa: NodeBuilder, role: Role, peer: &mut Peer) -> Security {
     Pair::new(septa, role, peer).await.security().await
 }
 
-async fn assert_nothing_in_common(septa: EndpointBuilder, peer: &Peer) {
+async fn assert_nothing_in_common(septa: NodeBuilder, peer: &Peer) {
     let text = dial(&build(septa), &peer.addr).await.unwrap_err().to_string();
     assert!(text.contains("no security protocol in common with the peer"), "{text}");
 }
@@ -55,14 +55,14 @@ mod kubo {
     use crate::{
         kubo::Kubo,
         netns::isolated,
-        tls::pair::{build, listen, septa, within},
+        tls::pair::{build, listen, next_connection, septa, within},
     };
 
     async fn chosen_by(kubo: Kubo) -> Security {
         let septa = build(septa());
-        let (listener, addr) = listen(&septa).await;
-        kubo.line(&["swarm", "connect", &addr]).await;
-        let connection = listener.accept().await.unwrap();
+        let accepted = next_connection(&septa);
+        kubo.line(&["swarm", "connect", &listen(&septa).await]).await;
+        let connection = accepted.await;
         connection.ping().await.unwrap();
         connection.security().unwrap()
     }

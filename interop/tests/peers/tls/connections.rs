@@ -7,10 +7,10 @@ use septa_core::{
     connection::{CloseReason, DialSecurity, Security, codes},
     tls::CipherSuite,
 };
-use septa_driver::{Endpoint, adapter::has_aes_instructions};
+use septa_driver::{Node, adapter::has_aes_instructions};
 
 use super::{
-    pair::{Pair, echo_protocol, septa_with_tls, stock},
+    pair::{Pair, septa_with_tls, stock},
     tap::Tap,
 };
 use crate::{
@@ -26,7 +26,7 @@ pub(super) fn expected_security(program: Program, role: Role) -> Security {
 
 pub(super) async fn septa_has_a_secp256k1_key(program: Program, role: Role) {
     let identity = Identity::from_secp256k1_bytes([7; 32]).unwrap();
-    let septa = Endpoint::builder(identity).serve([echo_protocol()]).dial_security(DialSecurity::Tls);
+    let septa = Node::builder(identity).dial_security(DialSecurity::Tls);
     let mut peer = stock(program, "tls").await;
     assert_eq!(Pair::new(septa, role, &mut peer).await.security().await, expected_security(program, role));
 }

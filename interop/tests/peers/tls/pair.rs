@@ -1,12 +1,15 @@
-//! A Septa endpoint inside the test, and its connection to a stock peer.
+//! A Septa node inside the test, and its connection to a stock peer.
 
 use std::time::Duration;
 
 use septa_core::{
-    ExpectedPeer, Identity, ProtocolId, Role,
+    Identity, ProtocolId, Role,
     connection::{DialSecurity, Security},
 };
-use septa_driver::{ConnectError, Connection, Endpoint, EndpointBuilder, Listener, Runtime as _};
+use septa_driver::{
+    Connection, Node, NodeBuilder, Runtime as _,
+    node::{Event, EventFilter, EventKind, IncomingStreams, ReachError},
+};
 use septa_interop::{ECHO, exchange};
 
 use super::tap::Tap;
@@ -19,19 +22,22 @@ pub(super) async fn within(case: impl Future<Output = ()>) {
     tokio::time::timeout(CASE, case).await.expect("the case does not end");
 }
 
-/// An endpoint with a new identity and default settings that serves [`ECHO`].
-pub(super) fn septa() -> EndpointBuilder {
+/// A node with a new identity and default settings.
+pub(super) fn septa() -> NodeBuilder {
     let seed = septa_tokio::TokioRuntime::current().unwrap().seed();
-    Endpoint::builder(Identity::generate(seed)).serve([echo_protocol()])
+    Node::builder(Identity::generate(seed))
 }
 
 /// The same as [`septa`], but it dials with TLS.
-pub(super) fn septa_with_tls() -> EndpointBuilder {
+pub(super) fn septa_with_tls() -> NodeBuilder {
     septa().dial_security(DialSecurity::Tls)
 }
 
-pub(super) fn build(builder: EndpointBuilder) -> Endpoint {
-    septa_tokio::build(builder).unwrap()
+/// Starts a node that serves [`ECHO`].
+pub(super) fn build(builder: NodeBuilder) -> Node {
+    let node = septa_tokio::build_node(builder).unwrap();
+    tokio::spawn(serve_echo(node.accept(echo_protocol()).unwrap()));
+    node
 }
 
 pub(super) fn echo_protocol() -> ProtocolId {
@@ -44,58 +50,59 @@ pub(super) async fn stock(program: Program, options: &str) -> Peer {
 }
 
 /// Dials the peer that `addr` names.
-pub(super) async fn dial(septa: &Endpoint, addr: &str) -> Result<Connection, ConnectError> {
-    let expected = ExpectedPeer::Exactly(addr.rsplit('/').next().unwrap().parse().unwrap());
-    septa.connect(&addr.parse().unwrap(), expected).await
+pub(super) async fn dial(septa: &Node, addr: &str) -> Result<Connection, ReachError> {
+    septa.connect_to(&addr.parse().unwrap()).await
 }
 
-/// Returns a listener and its address with the peer ID.
-pub(super) async fn listen(septa: &Endpoint) -> (Listener, String) {
-    let listener = septa.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
-    let addr = listener.local_addr().to_string();
-    let transport = addr.split("/p2p/").next().unwrap();
-    (listener, format!("{transport}/p2p/{}", septa.peer_id()))
+/// Lets `septa` listen, and returns the address with its peer ID.
+pub(super) async fn listen(septa: &Node) -> String {
+    septa.bind("/ip4/127.0.0.1/tcp/0").await.unwrap().to_string()
+}
+
+/// Waits for the next connection that opens after this call.
+pub(super) fn next_connection(node: &Node) -> impl Future<Output = Connection> {
+    let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
+    async move {
+        let Some(Event::Opened { peer, .. }) = opened.next().await else { panic!("the node has shut down") };
+        node.connection(&peer).unwrap()
+    }
 }
 
 /// Both ends of one connection.
 pub(super) struct Pair<'p> {
     pub(super) peer: &'p mut Peer,
     pub(super) connection: Connection,
-    septa: Endpoint,
-    _listener: Option<Listener>,
+    septa: Node,
 }
 
 impl<'p> Pair<'p> {
-    /// Connects a new endpoint, which has `role`, with `peer`.
-    pub(super) async fn new(septa: EndpointBuilder, role: Role, peer: &'p mut Peer) -> Self {
+    /// Connects a new node, which has `role`, with `peer`.
+    pub(super) async fn new(septa: NodeBuilder, role: Role, peer: &'p mut Peer) -> Self {
         Self::connect(build(septa), role, peer, None).await
     }
 
     /// Works like [`new`](Self::new), but the connection runs through `tap`.
-    pub(super) async fn tapped(septa: EndpointBuilder, role: Role, peer: &'p mut Peer, tap: &Tap) -> Self {
+    pub(super) async fn tapped(septa: NodeBuilder, role: Role, peer: &'p mut Peer, tap: &Tap) -> Self {
         Self::connect(build(septa), role, peer, Some(tap)).await
     }
 
-    async fn connect(septa: Endpoint, role: Role, peer: &'p mut Peer, tap: Option<&Tap>) -> Self {
+    async fn connect(septa: Node, role: Role, peer: &'p mut Peer, tap: Option<&Tap>) -> Self {
         let route = async |addr: &str| match tap {
             Some(tap) => tap.in_front_of(addr).await,
             None => addr.to_owned(),
         };
-        let (connection, listener) = match role {
+        let connection = match role {
             Role::Dialer => {
                 let dialed = dial(&septa, &route(&peer.addr).await).await;
-                (dialed.unwrap_or_else(|error| panic!("{peer:?}: {error}")), None)
+                dialed.unwrap_or_else(|error| panic!("{peer:?}: {error}"))
             }
             Role::Listener => {
-                let (listener, addr) = listen(&septa).await;
-                let command = format!("dial {}", route(&addr).await);
-                let (_, accepted) = tokio::join!(peer.ask(&command), listener.accept());
-                (accepted.unwrap(), Some(listener))
+                let command = format!("dial {}", route(&listen(&septa).await).await);
+                tokio::join!(next_connection(&septa), peer.ask(&command)).0
             }
         };
         assert_eq!(connection.peer_id().to_string(), peer.id());
-        tokio::spawn(serve_echo(connection.clone()));
-        Self { peer, connection, septa, _listener: listener }
+        Self { peer, connection, septa }
     }
 
     /// The command `verb` with Septa's peer ID.
@@ -119,9 +126,9 @@ impl<'p> Pair<'p> {
     }
 }
 
-async fn serve_echo(connection: Connection) {
-    while let Ok(mut stream) = connection.accept_stream().await {
+async fn serve_echo(mut streams: IncomingStreams) {
+    while let Some(mut inbound) = streams.next().await {
         // The peer's `exchange` reports a failure.
-        tokio::spawn(async move { exchange::answer(&ECHO, &mut stream, &mut 0).await });
+        tokio::spawn(async move { exchange::answer(&ECHO, &mut inbound.stream, &mut 0).await });
     }
 }

@@ -6,7 +6,7 @@ use septa_core::{
     connection::{CloseReason, ProtocolError},
     tls,
 };
-use septa_driver::Endpoint;
+use septa_driver::Node;
 use septa_interop::{ECHO, exchange};
 
 use super::pair::{build, dial, echo_protocol, septa, septa_with_tls, stock};
@@ -18,7 +18,7 @@ const BAD_CERTIFICATE: tls::Alert = tls::Alert(42);
 /// opened: in TLS 1.3, the dialer's handshake ends before the listener sees its certificate.
 ///
 /// With `busy_for`, the handshake's last message leaves first, and then the runtime's only thread is blocked.
-async fn refused(septa: &Endpoint, addr: &str, busy_for: Option<Duration>) -> (String, Option<CloseReason>) {
+async fn refused(septa: &Node, addr: &str, busy_for: Option<Duration>) -> (String, Option<CloseReason>) {
     let connection = match dial(septa, addr).await {
         Ok(connection) => connection,
         Err(error) => return (error.to_string(), None),
@@ -36,10 +36,10 @@ async fn refused(septa: &Endpoint, addr: &str, busy_for: Option<Duration>) -> (S
 
 /// A TCP reset follows the alert. A busy dialer notices it by a failed write, before it has read the alert.
 pub(super) async fn an_alert_tells_that_the_certificate_was_refused(program: Program) {
-    let (peer, septa) = (stock(program, "tls pinned").await, build(septa_with_tls()));
+    let peer = stock(program, "tls pinned").await;
     let expected = CloseReason::Protocol(ProtocolError::Tls(tls::Error::CertificateRefused(BAD_CERTIFICATE)));
     for busy_for in [None, Some(Duration::from_millis(50))].repeat(10) {
-        let (text, reason) = refused(&septa, &peer.addr, busy_for).await;
+        let (text, reason) = refused(&build(septa_with_tls()), &peer.addr, busy_for).await;
         assert!(text.contains("the peer refused this node's certificate (bad_certificate)"), "{busy_for:?}: {text}");
         assert!(reason.as_ref().is_none_or(|reason| *reason == expected), "{reason:?}");
     }

@@ -14,7 +14,7 @@ fn septa() -> Node {
 }
 
 async fn listen(node: &Node, transport: Transport, port: u16) -> Multiaddr {
-    node.listen(&transport.at(([127, 0, 0, 1], port).into())).await.unwrap()
+    node.bind(&transport.at(([127, 0, 0, 1], port).into())).await.unwrap()
 }
 
 /// Starts a peer that secures its connections with TLS, as Go does by default, and lets it dial and identify `addr`.

@@ -47,7 +47,7 @@ impl Site {
             .config(Config { max_per_prefix: 1, ..Config::default() })
             .websocket(websocket::Config::default().trusted_proxies([Prefix::host(PROXY)]));
         let (node, folder) = (septa_tokio::build_node(builder).unwrap(), TempDir::new().unwrap());
-        node.listen(&"/ip4/0.0.0.0/tcp/4001/ws".parse().unwrap()).await.unwrap();
+        node.bind("/ip4/0.0.0.0/tcp/4001/ws").await.unwrap();
         fs::write(folder.path().join("nginx.conf"), include_str!("nginx.conf")).unwrap();
         fs::copy(certificate(), folder.path().join("certificate.pem")).unwrap();
         let nginx = server(Command::new("nginx").args(["-c", "nginx.conf", "-p"]).arg(folder.path()), 443).await;

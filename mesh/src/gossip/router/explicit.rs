@@ -29,28 +29,32 @@ pub(super) struct ExplicitPeers {
 }
 
 impl Gossip {
-    /// Makes the peer at `address` an [explicit peer](Self::add_explicit_peer_id), and returns its id.
+    /// Sends a peer every message of its topics, and accepts its messages whatever its score or penalty. Returns its id.
     ///
-    /// Further calls add further addresses.
+    /// `address` ends in the peer's id, or is only that id. Further calls add further addresses. The peer is dialed
+    /// whenever it is not connected. It is in no mesh, so it should make this node an explicit peer, too. This node's
+    /// own id is skipped, so that all nodes can use one list.
     ///
     /// # Errors
     /// The address is invalid, or does not end in `/p2p/PEER_ID`. Nothing has changed.
     #[doc(alias("WithDirectPeers", "directPeers"))]
     pub fn add_explicit_peer(&mut self, now: Instant, address: impl ToMultiaddr) -> Result<PeerId, AddressError> {
+        let parsed = address.to_multiaddr()?;
+        if let Some(peer) = parsed.peer_id().filter(|_| parsed.without_peer().is_none()) {
+            self.make_explicit(now, &peer);
+            return Ok(peer);
+        }
+
         let (peer, addr) = address.to_peer()?;
         if peer != self.identity.peer_id() && self.explicit.addrs.iter().all(|(_, known)| *known != addr) {
             self.explicit.addrs.push((peer, addr.clone()));
             self.commands.push_back(Wish::Learn { peer, addr, source: None });
         }
-        self.add_explicit_peer_id(now, &peer);
+        self.make_explicit(now, &peer);
         Ok(peer)
     }
 
-    /// Sends a peer every message of its topics, and accepts its messages whatever its score or penalty.
-    ///
-    /// The peer is dialed at its known addresses whenever it is not connected. It is in no mesh, so it should make this
-    /// node an explicit peer, too. This node's own id is skipped, so that all nodes can use one list.
-    pub fn add_explicit_peer_id(&mut self, now: Instant, peer: &PeerId) {
+    fn make_explicit(&mut self, now: Instant, peer: &PeerId) {
         self.advance(now);
         if *peer == self.identity.peer_id() || self.explicit.ids.contains(peer) {
             return;

@@ -33,7 +33,7 @@ use core::{fmt, mem, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{
-    Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
+    Identity, Instant, InvalidConfig, PeerId, ProtocolId, Seed, SeedStream,
     connection::Tracking,
     crypto::Provider,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
@@ -43,7 +43,7 @@ use septa_core::{
 
 use self::{explicit::ExplicitPeers, losses::Losses, prune_exchange::PruneExchange};
 use super::{
-    Config, Event, FLOODSUB, HISTORY_GOSSIP, HISTORY_LENGTH, IdFunction, InvalidConfig, Signing, Stats,
+    Config, Event, FLOODSUB, HISTORY_GOSSIP, HISTORY_LENGTH, IdFunction, Signing, Stats,
     score::{Conduct, Scorer},
     state::{
         backlog::Backlog,
@@ -64,6 +64,7 @@ use super::{
     },
     wire::{KeyCache, Rpc, Splitter},
 };
+use crate::gossip::error::invalid;
 
 /// Maximum number of requested ids of an unknown form that are remembered. Stops floods of IHAVE from filling memory.
 const MAX_FOREIGN_IDS: usize = 8192;
@@ -225,12 +226,12 @@ impl Gossip {
     #[doc(alias("mcache_len", "mcache_gossip"))]
     pub fn with_history(mut self, length: usize, gossip: usize) -> Result<Self, InvalidConfig> {
         if length == 0 || length < gossip {
-            return Err(InvalidConfig("`history_length` must be at least 1, and at least `history_gossip`"));
+            return Err(invalid("`history_length` must be at least 1, and at least `history_gossip`"));
         }
         // A request is looked up among the seen ids. The default length must stay valid with any `Config`.
         let time = self.config.heartbeats(u32::try_from(length).unwrap_or(u32::MAX));
         if length > HISTORY_LENGTH && time > self.config.seen_time {
-            return Err(InvalidConfig("`history_length` heartbeats must not exceed `seen_time`"));
+            return Err(invalid("`history_length` heartbeats must not exceed `seen_time`"));
         }
 
         self.history_length = length as u64;

@@ -3,11 +3,12 @@
 use alloc::boxed::Box;
 use core::mem;
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, InvalidConfig, PeerId};
 
 use super::{Gossip, membership::is_valid_topic};
 use crate::gossip::{
-    InvalidConfig, Scoring, TopicScoring,
+    Scoring, TopicScoring,
+    error::invalid,
     score::{Conduct, Scores, Threshold},
     state::{
         keys::TopicKey,
@@ -45,7 +46,7 @@ impl Gossip {
     pub fn set_topic_scoring(&mut self, now: Instant, topic: &str, scoring: TopicScoring) -> Result<(), InvalidConfig> {
         self.advance(now);
         if !is_valid_topic(topic) {
-            return Err(InvalidConfig("a topic's name must have 1 to 256 bytes"));
+            return Err(invalid("a topic's name must have 1 to 256 bytes"));
         }
         scoring.validate()?;
 
@@ -68,7 +69,7 @@ impl Gossip {
     pub fn set_application_score(&mut self, now: Instant, peer: &PeerId, score: f64) -> Result<(), InvalidConfig> {
         self.advance(now);
         if !score.is_finite() {
-            return Err(InvalidConfig("an application's score must be a finite number"));
+            return Err(invalid("an application's score must be a finite number"));
         }
         self.scores()?.set_application_score(now, *peer, score);
         Ok(())
@@ -81,8 +82,7 @@ impl Gossip {
     }
 
     fn scores(&mut self) -> Result<&mut Scores, InvalidConfig> {
-        let scorer =
-            self.scorer.as_mut().ok_or(InvalidConfig("scoring is off; set `scoring` on the mesh's builder"))?;
+        let scorer = self.scorer.as_mut().ok_or(invalid("scoring is off; set `scoring` on the mesh's builder"))?;
         Ok(scorer.table_mut())
     }
 

@@ -3,9 +3,9 @@
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
 
-use septa_core::node::Prefix;
+use septa_core::{InvalidConfig, node::Prefix};
 
-use crate::gossip::InvalidConfig;
+use crate::gossip::error::invalid;
 
 /// Largest magnitude of a weight. No product overflows with it, so a score is never NaN.
 const MAX_WEIGHT: f64 = 1e50;
@@ -176,7 +176,7 @@ macro_rules! require {
         require!($field, is_decay($config.$field, $config.$weight), "be above 0 and below 1")
     };
     ($field:ident, $holds:expr, $rule:literal) => {
-        $holds.then_some(()).ok_or(InvalidConfig(concat!("`", stringify!($field), "` must ", $rule)))?
+        $holds.then_some(()).ok_or(invalid(concat!("`", stringify!($field), "` must ", $rule)))?
     };
 }
 

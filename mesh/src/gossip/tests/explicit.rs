@@ -9,7 +9,7 @@ use crate::exchange::fixtures::addr;
 fn an_explicit_peer_leaves_the_mesh_and_gets_every_message_whatever_its_score() {
     let config = Config { flood_publish: false, ..Config::default() };
     let mut s = joined_with(config, 2, |node| node.with_scoring(Scoring::default()).unwrap());
-    s.run(|node, now| node.add_explicit_peer_id(now, &peer_id(0)));
+    s.run(|node, now| _ = node.add_explicit_peer(now, peer_id(0)).unwrap());
     assert_eq!(s.pruned(60), [0]);
     s.disconnect(0);
     s.join(0);

@@ -53,7 +53,7 @@ fn strangers(numbers: Range<usize>) -> impl Iterator<Item = PeerInfo<'static>> {
 fn a_full_mesh_names_fit_subscribers_once_and_keeps_private_records_private() {
     let mut s = joined_with(meshless(Config::default()), 3, with_scoring);
     s.set_score(1, -1.0);
-    s.node.add_explicit_peer_id(s.now, &peer_id(2));
+    s.node.add_explicit_peer(s.now, peer_id(2)).unwrap();
     s.connect(3);
     s.join_at(4, &[addr(PRIVATE)]);
     s.join_at(5, &[addr(PUBLIC)]);

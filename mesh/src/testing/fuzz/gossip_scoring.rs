@@ -108,7 +108,7 @@ impl Run {
             3 => _ = script.run(|node, now| node.set_topic_scoring(now, topic, changed(choice, number))),
             4 if flag && topic == OPEN => {
                 self.explicit.push(id);
-                script.run(|node, now| node.add_explicit_peer_id(now, &id));
+                script.run(|node, now| _ = node.add_explicit_peer(now, id).unwrap());
             }
             4 => {
                 assert_eq!(script.run(|node, _| node.remove_explicit_peer(&id)), self.explicit.contains(&id));

@@ -46,7 +46,7 @@ fn nodes(run: &Run<'_>) -> Result<(), Failed> {
     for number in 1..=3 {
         run.simulation.boot("node", move |boot| async move {
             let node = Node::builder(identity(number)).build(boot.runtime).unwrap();
-            node.listen(&addr(number)).await.unwrap();
+            node.bind(&addr(number)).await.unwrap();
             (1..number).for_each(|to| node.add_peer(identity(to).peer_id(), &[addr(to)], Intent::Persistent).unwrap());
             std::future::pending().await
         });

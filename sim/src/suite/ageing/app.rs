@@ -60,7 +60,7 @@ impl App {
         let dht = join_dht(&node, role, scale)?;
 
         node.runtime().spawn("echo", Box::pin(echo(requests.clone())));
-        node.listen(&addr).await?;
+        node.bind(&addr).await?;
         Ok(Self { node, channel, mesh, topic, dht, requests, addr })
     }
 

@@ -37,7 +37,7 @@ impl OnDriver {
         }
 
         let (transport, addr) = setup.listen;
-        node.listen(&transport.at(addr)).await?;
+        node.bind(&transport.at(addr)).await?;
         let next = Box::pin(next_request(requests.clone()));
         Ok(Self { node, requests, next, taken: BTreeMap::new(), running: Vec::new() })
     }

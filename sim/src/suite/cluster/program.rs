@@ -60,7 +60,7 @@ pub(super) async fn run(shared: Arc<Shared>, place: usize, boot: Boot) {
     };
     let remembered = disk.check(&node);
     let addr = addr(shared.transport, place);
-    if let Err(error) = node.listen(&addr).await {
+    if let Err(error) = node.bind(&addr).await {
         return shared.referee.blame("a node can listen", format!("{addr}: {error}"));
     }
     let Ok(mut incoming) = node.accept(EXCHANGE) else { return };

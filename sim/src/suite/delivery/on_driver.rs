@@ -34,7 +34,7 @@ impl OnDriver {
         let node = Node::builder(setup.identity).connection_config(setup.connection).build(setup.runtime)?;
         let channel = node.channel_with(NAME, setup.options)?;
         let next_event = Box::pin(next_event(node.events()));
-        node.listen(&setup.transport.at(setup.addr)).await?;
+        node.bind(&setup.transport.at(setup.addr)).await?;
         Ok(Self {
             node,
             channel,

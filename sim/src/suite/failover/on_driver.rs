@@ -34,8 +34,8 @@ pub(super) async fn run(world: &Arc<World>, role: Role, Boot { runtime, journal,
     runtime.spawn("requests", Box::pin(respond(requests.clone())));
     runtime.spawn("exchanges", Box::pin(respond(exchanges.clone())));
 
-    node.listen(&Tcp.at(LISTEN)).await?;
-    node.listen(&Quic.at(LISTEN)).await?;
+    node.bind(&Tcp.at(LISTEN)).await?;
+    node.bind(&Quic.at(LISTEN)).await?;
     for (peer, addr) in world.callees(role)? {
         node.add_peer(peer, &[addr], Intent::Persistent)?;
     }

@@ -45,7 +45,7 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     until(&*boot.runtime, || (*lock(&team.phase) >= starts).then_some(())).await;
     let builder = Node::builder(team.identity(place)).connection_config(team.security.config());
     let node = builder.build(boot.runtime.clone())?;
-    node.listen(&addr(team.security.transport, place)).await?;
+    node.bind(&addr(team.security.transport, place)).await?;
     let (dht, mut follower) = (Dht::join(&node, "team")?, None);
     if place != SERVER {
         node.add_peer(team.identity(SERVER).peer_id(), &[addr(team.security.transport, SERVER)], Intent::Persistent)?;

@@ -150,13 +150,13 @@ async fn try_run(network: &Arc<Network>, place: usize, boot: Boot) -> Result<(),
     let node = builder.connection_config(network.security.config()).build(boot.runtime.clone())?;
     let mut events = node.events();
     lock(&network.nodes).insert(place, node.clone());
-    node.listen(&network.security.transport.at((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
+    node.bind(&network.security.transport.at((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
     if place == RELAY {
         return Ok(());
     }
     // Holes are punched with plain TCP, which shares the port.
     if network.security.transport.is_websocket() {
-        node.listen(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
+        node.bind(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
     }
     network.keep_next(place, &node);
     let channel = node.channel("numbers")?;

@@ -100,7 +100,7 @@ impl<'s> Stage<'s> {
         let wiretap = Arc::new(Wiretap { host, dialed: Mutex::default(), lie: Arc::default() });
         let node = configure(Node::builder(Identity::generate(wiretap.seed()))).build(wiretap.clone())?;
         self.nodes.borrow_mut().push(node.clone());
-        node.listen(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
+        node.bind(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
         let addr = Multiaddr::from_socket_addr((ip, PORT).into()).with_peer(node.peer_id())?;
         Ok(Actor { node, addr, wiretap })
     }

@@ -66,7 +66,7 @@ impl Pod {
             .connection_config(security.config())
             .storage(boot.storage)
             .build(boot.runtime)?;
-        node.listen(&setup::addr(security.transport, place)).await?;
+        node.bind(&setup::addr(security.transport, place)).await?;
         let mut config = Config::default();
         // A round trip over the slowest link takes longer than the default.
         config.cache.failover_timeout = 2 * SECOND;

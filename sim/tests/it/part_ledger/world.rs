@@ -94,7 +94,7 @@ impl World<'_> {
 
     pub(super) async fn server(&self, host: u32) -> Node {
         let node = self.client(host);
-        node.listen(&self.transport.at(self.socket_addr(host))).await.unwrap();
+        node.bind(&self.transport.at(self.socket_addr(host))).await.unwrap();
         node
     }
 

@@ -42,7 +42,7 @@ impl OnDriver {
             }
         }
         match setup.side {
-            Side::Acceptor => _ = node.listen(&setup.listen_addr()).await?,
+            Side::Acceptor => _ = node.bind(&setup.listen_addr()).await?,
             Side::Opener => node.add_peer(acceptor, &[setup.listen_addr()], Intent::Dormant)?,
         }
         Ok(Self { node, events, coming, streams: BTreeMap::new(), cancellations: BTreeMap::new(), shutdown: None })

@@ -128,7 +128,7 @@ impl Context {
         }
 
         let address = self.address(self.name()).without_peer().expect("it begins with an IP address");
-        match pin!(node.listen(&address)).poll(&mut task::Context::from_waker(Waker::noop())) {
+        match pin!(node.bind(&address)).poll(&mut task::Context::from_waker(Waker::noop())) {
             Poll::Ready(listening) => listening?,
             Poll::Pending => unreachable!("a simulated socket is bound at once"),
         };

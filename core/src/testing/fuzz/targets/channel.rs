@@ -11,10 +11,8 @@ use bytes::Bytes;
 use super::Input;
 use crate::{
     Instant,
-    channel::{
-        Config, Epoch, Inbox, Outbox, Pushed, RecvError, Watermarks,
-        rpc::{self, Asked, Client, Outcome, Server},
-    },
+    channel::{Config, Epoch, Inbox, Outbox, Pushed, RecvError, Watermarks},
+    requests::rpc::{self, Asked, Client, Outcome, Server},
     varint,
 };
 

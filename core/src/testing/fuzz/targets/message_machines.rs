@@ -5,8 +5,8 @@ use core::{iter::from_fn, time::Duration};
 
 use super::{any_machine::any_machine, input::Input};
 use crate::{
-    channel::{self, Channel, ChannelOptions, Pushed, Watermarks, rpc},
-    requests::{RequestOptions, Requests},
+    channel::{self, Channel, ChannelOptions, Pushed, Watermarks},
+    requests::{RequestOptions, Requests, rpc},
     testing::{machines::PROBE, swarm::peer_id},
 };
 

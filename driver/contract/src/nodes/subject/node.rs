@@ -357,7 +357,7 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
     }
     let node = builder.build(runtime.clone()).unwrap();
     let (events, streams) = (node.events().into(), node.accept(setup.serves).unwrap().into());
-    let Ok(addr) = node.listen(&setup.listen).await else {
+    let Ok(addr) = node.bind(&setup.listen).await else {
         node.shutdown_gracefully(LONG).await.unwrap();
         return None;
     };

@@ -5,8 +5,8 @@ use alloc::{collections::VecDeque, vec::Vec};
 use super::{Budget, Limits, Mode, RequestStream, StreamKey, budget::Reservation, wire::Wire};
 use crate::{
     ConnectionId, Instant, PeerId,
-    channel::rpc::Config,
     collections::OrdMap,
+    requests::rpc::Config,
     shares::{Share, Shares},
 };
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::{PeerId, channel::rpc::RequestId};
+use crate::{PeerId, requests::rpc::RequestId};
 
 /// How requests are mapped to streams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,7 +13,7 @@ pub enum Mode {
     Exchange,
 }
 
-/// The limits of the answering side, in addition to the [`Config`](crate::channel::rpc::Config) of each stream.
+/// The limits of the answering side, in addition to the [`Config`](crate::requests::rpc::Config) of each stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// Maximum number of requests that the application holds, of all peers. Further ones wait for their turn. Stops

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 
 use super::{
-    super::{Payload, encoded_queue::EncodedQueue, gate::Gate, message::TooLong},
     Config, Error, MAX_REASON_LEN, RequestId,
     frame::{Frame, FrameReader, GO_AWAY, Head, Kind, SHED},
     parts::{PART_LEN, Unsent},
 };
 use crate::{
     Instant,
+    channel::{Payload, encoded_queue::EncodedQueue, gate::Gate, message::TooLong},
     collections::{OrdMap, OrdSet},
     trace::TraceContext,
 };

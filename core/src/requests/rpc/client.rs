@@ -6,18 +6,21 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    super::{
-        Payload, Ticket,
-        encoded_queue::EncodedQueue,
-        gate::{Gate, WaitQueue},
-        message::TooLong,
-    },
     Config, Error, RequestId,
     frame::{Frame, FrameReader, GO_AWAY, Head, Kind, SHED},
     parts::{Arriving, PART_LEN},
     pending::{Match, Pending},
 };
-use crate::{Instant, trace::TraceContext};
+use crate::{
+    Instant,
+    channel::{
+        Payload, Ticket,
+        encoded_queue::EncodedQueue,
+        gate::{Gate, WaitQueue},
+        message::TooLong,
+    },
+    trace::TraceContext,
+};
 
 /// The reason of a refusal for a response that exceeds the limit of its server or its client.
 pub(crate) const TOO_LONG_REASON: &str = "the response is too long";
@@ -107,7 +110,7 @@ pub struct ClientStats {
 /// [`poll_answer`](Self::poll_answer) returns each accepted request exactly once, unless it was
 /// [cancelled](Self::cancel). Input is processed only there. If a peer answers faster than responses are taken, the
 /// client therefore holds at most one chunk and one incomplete message. Callers wait in order, as with an
-/// [`Outbox`](super::super::Outbox).
+/// [`Outbox`](crate::channel::Outbox).
 ///
 /// The output queue never exceeds the high watermarks by more than one request and the cancellations of pending
 /// requests.
@@ -211,7 +214,7 @@ impl Client {
 
     /// Sends a request if there is room and the caller is first in the wait queue; otherwise makes the caller wait.
     ///
-    /// Works like [`Outbox::enter`](super::super::Outbox::enter). `timeout` starts when the request is accepted.
+    /// Works like [`Outbox::enter`](crate::channel::Outbox::enter). `timeout` starts when the request is accepted.
     ///
     /// # Errors
     /// See [`RequestError`]. `Full` means that the caller waits.
@@ -238,7 +241,7 @@ impl Client {
     }
 
     /// Returns a waiting caller that should call [`enter`](Self::enter) again; see
-    /// [`Outbox::next_to_wake`](super::super::Outbox::next_to_wake).
+    /// [`Outbox::next_to_wake`](crate::channel::Outbox::next_to_wake).
     pub fn next_to_wake(&mut self) -> Option<Ticket> {
         match self.state {
             State::Open if self.has_room() => self.waiting.wake_first(),

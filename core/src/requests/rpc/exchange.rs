@@ -5,15 +5,17 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::{
-    super::{
+use super::{AnswerError, Config};
+use crate::{
+    Instant,
+    buf::BLOCK_LEN,
+    channel::{
         Payload,
         encoded_queue::EncodedQueue,
         message::{self, MessageReader, TooLong},
     },
-    AnswerError, Config,
+    varint,
 };
-use crate::{Instant, buf::BLOCK_LEN, varint};
 
 /// Why the peer's message will not arrive. The stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -12,12 +12,10 @@ use super::{
 };
 use crate::{
     Instant,
-    channel::{
-        Payload,
-        rpc::{AnswerError, RequestId, ServerStats},
-    },
+    channel::Payload,
     collections::OrdMap,
     node::MessageCounts,
+    requests::rpc::{AnswerError, RequestId, ServerStats},
     trace::TraceContext,
 };
 
@@ -28,7 +26,7 @@ const CLOSED: &str = "no more requests are answered";
 ///
 /// | state of a request | until |
 /// |---|---|
-/// | unread, or held by the [`Server`](crate::channel::rpc::Server) | there is room |
+/// | unread, or held by the [`Server`](crate::requests::rpc::Server) | there is room |
 /// | waiting, in order of arrival | the application [takes](Self::take_request) it, or the peer cancels it |
 /// | taken | it is answered, refused or cancelled, or the stream ends |
 ///

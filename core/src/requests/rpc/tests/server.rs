@@ -3,10 +3,9 @@
 use alloc::{vec, vec::Vec};
 
 use super::*;
-use crate::channel::{
-    message,
-    message::TooLong,
-    rpc::{AnswerError, Error, MAX_REASON_LEN},
+use crate::{
+    channel::message::{self, TooLong},
+    requests::rpc::{AnswerError, Error, MAX_REASON_LEN},
 };
 
 fn requests(numbers: core::ops::Range<u8>) -> Vec<u8> {

@@ -9,7 +9,7 @@
 //! use bytes::Bytes;
 //! use septa_core::{
 //!     ConnectionId, Identity, Instant,
-//!     channel::rpc::{Config, answering::{Limits, Mode, Offer, RequestStream, Scheduler}},
+//!     requests::rpc::{Config, answering::{Limits, Mode, Offer, RequestStream, Scheduler}},
 //! };
 //!
 //! /// Settles a stream, and then those for which it has made room. Streams are known by their index.

@@ -3,10 +3,9 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::channel::{
-    message,
-    message::TooLong,
-    rpc::{
+use crate::{
+    channel::message::{self, TooLong},
+    requests::rpc::{
         AnswerError,
         exchange::{Error, Requester, Responder},
     },

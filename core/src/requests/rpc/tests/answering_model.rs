@@ -9,7 +9,7 @@ use super::{
     answering::{LIMITS, MAX_OF_PEER, Service},
     frame,
 };
-use crate::channel::rpc::{
+use crate::requests::rpc::{
     RequestId,
     answering::{Limits, Mode, RequestStream},
 };

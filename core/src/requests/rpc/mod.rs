@@ -12,6 +12,8 @@ mod frame;
 mod parts;
 mod pending;
 mod server;
+#[cfg(test)]
+mod tests;
 
 pub use client::{Answer, Client, ClientStats, Outcome, RequestError};
 pub use config::Config;
@@ -19,3 +21,6 @@ pub use frame::{Error, MAX_REASON_LEN, RequestId};
 pub use server::{AnswerError, Asked, Server, ServerStats};
 
 pub(crate) use self::{client::TOO_LONG_REASON, parts::PART_LEN};
+use crate::channel::transmit::sources;
+
+sources! { Client answering::RequestStream exchange::Requester }

@@ -5,8 +5,11 @@ use core::fmt;
 
 use bytes::{Buf, Bytes};
 
-use super::super::message::{self, MessageReader};
-use crate::{trace::TraceContext, varint};
+use crate::{
+    channel::message::{self, MessageReader},
+    trace::TraceContext,
+    varint,
+};
 
 /// Longest reason of a refusal, in bytes. Stops a peer from filling logs.
 pub const MAX_REASON_LEN: usize = 1024;

@@ -7,16 +7,13 @@ use bytes::Bytes;
 use super::{Ending, Mode};
 use crate::{
     Instant,
-    channel::{
-        Payload,
-        message::Error as MessageError,
-        rpc::{
-            AnswerError, Asked, Config, Error as FrameError, RequestId, Server, ServerStats,
-            exchange::{Error, Responder},
-        },
-    },
+    channel::{Payload, message::Error as MessageError},
     grace::Grace,
     progress::{MIN_PROGRESS, Progress},
+    requests::rpc::{
+        AnswerError, Asked, Config, Error as FrameError, RequestId, Server, ServerStats,
+        exchange::{Error, Responder},
+    },
 };
 
 #[derive(Debug)]

@@ -7,11 +7,8 @@ use bytes::Bytes;
 
 use crate::{
     Instant,
-    channel::{
-        Watermarks,
-        message::encode,
-        rpc::{Answer, Asked, Client, Config, Outcome, RequestId, Server},
-    },
+    channel::{Watermarks, message::encode},
+    requests::rpc::{Answer, Asked, Client, Config, Outcome, RequestId, Server},
 };
 
 mod answering;
@@ -103,4 +100,8 @@ fn all_asked(server: &mut Server) -> Vec<RequestId> {
         Asked::Cancelled { id } => panic!("{id} was cancelled"),
     };
     core::iter::from_fn(next).collect()
+}
+
+fn peer(number: u8) -> crate::PeerId {
+    crate::PeerId::from_bytes(&[&[0x12, 32][..], &[number; 32]].concat()).unwrap()
 }

@@ -1,7 +1,10 @@
 //! The limits of requests on one stream.
 
-use super::super::{ConfigErrors, Watermarks, encoded_queue::EncodedQueue};
-use crate::buf::BLOCK_LEN;
+use crate::{
+    InvalidConfig,
+    buf::BLOCK_LEN,
+    channel::{Watermarks, check_limits, encoded_queue::EncodedQueue},
+};
 
 /// The limits of a [`Client`](super::Client) and of a [`Server`](super::Server). Check with
 /// [`validate`](Self::validate).
@@ -66,7 +69,7 @@ impl Config {
     }
 
     /// Checks every value and reports all errors at once.
-    pub fn validate(&self) -> Result<(), ConfigErrors> {
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
         let limits = [
             ("max_message_len", self.max_message_len),
             ("max_pending", self.max_pending),
@@ -75,6 +78,6 @@ impl Config {
             ("max_held_bytes", self.max_held_bytes),
             ("max_waiting", self.max_waiting),
         ];
-        ConfigErrors::check(limits, self.max_message_len, self.watermarks)
+        check_limits(limits, self.max_message_len, self.watermarks)
     }
 }

@@ -3,10 +3,10 @@
 use alloc::{vec, vec::Vec};
 use core::{assert_matches, iter};
 
-use super::{super::peer, CANCEL, ERROR, REQUEST, TIMEOUT, at, frame};
+use super::{CANCEL, ERROR, REQUEST, TIMEOUT, at, frame, peer};
 use crate::{
     ConnectionId,
-    channel::rpc::{
+    requests::rpc::{
         AnswerError, Config, RequestId,
         answering::{Ending, Limits, Mode, Offer, RequestStream, Scheduler, Step, Wake},
     },

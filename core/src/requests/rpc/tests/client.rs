@@ -6,10 +6,10 @@ use core::assert_matches;
 use super::*;
 use crate::{
     channel::{
-        Ticket, message,
-        message::TooLong,
-        rpc::{Error, MAX_REASON_LEN, RequestError},
+        Ticket,
+        message::{self, TooLong},
     },
+    requests::rpc::{Error, MAX_REASON_LEN, RequestError},
     varint,
 };
 
