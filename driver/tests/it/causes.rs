@@ -214,7 +214,8 @@ fn a_peer_without_our_handshake_is_refused_within_some_round_trips() {
                 world.alice.keep(addr).unwrap();
             } else {
                 // The listener learns it from the first stream of the application.
-                assert!(world.alice.open(addr, ECHO).await.is_err());
+                let near = world.alice.connect_to(&addr).await.unwrap();
+                assert!(near.open_stream(&[ECHO]).await.unwrap().read_chunk().await.is_err());
             }
             assert_matches!(closed.next().await, Some(Event::Closed { reason, .. }) if reason == unsupported);
             let took = world.simulation.now().saturating_duration_since(before);

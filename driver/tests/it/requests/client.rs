@@ -305,7 +305,7 @@ fn requests_survive_that_one_of_two_connections_gives_way() {
                     }
                 });
                 let dials = join(nodes.nodes[0].connect_to(&addrs[1]), nodes.nodes[1].connect_to(&addrs[0]));
-                let (responses, _) = join(join_all(asking), dials).await;
+                let (_, responses) = join(dials, join_all(asking)).await;
                 for (count, response) in responses.into_iter().enumerate() {
                     assert!(response.unwrap() == backwards(&pattern(count)), "{mode:?} {conditions:?}");
                 }
