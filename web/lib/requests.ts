@@ -26,7 +26,7 @@ export interface RequestOptions {
    * Whether to wait for a peer that is away.
    *
    * By default, a kept peer is waited for, and a new one is not. One that has been connected is waited for once, and
-   * with an infinite timeout for 10 s. Until it connects again, later requests then fail with their own dial.
+   * with an infinite timeout for 30 s. Until it connects again, later requests then fail with their own dial.
    */
   waitForReady?: boolean
 }

@@ -59,7 +59,7 @@ use crate::{
 ///
 /// A kept peer is always waited for, and a new peer never. A peer that has been connected is waited for once: after a
 /// request has waited in vain, later ones fail with their own dial until the peer connects again. A request without a
-/// deadline waits for such a peer for 10 s.
+/// deadline waits for such a peer for 30 s.
 /// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses otherwise.
 ///
 /// Late and duplicate responses are dropped and counted. An application that only sends requests need not take any:

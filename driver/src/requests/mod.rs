@@ -73,7 +73,7 @@ use crate::{
 ///
 /// A kept peer is always waited for, and a new peer never. A peer that has been connected is waited for once: after a
 /// request has waited in vain, later ones fail with their own dial until the peer connects again. A request without a
-/// deadline waits for such a peer for 10 s.
+/// deadline waits for such a peer for 30 s.
 /// [`with_wait_for_ready`](Self::with_wait_for_ready) chooses otherwise.
 ///
 /// A request has also waited in vain if you cancel it after a failed dial. If the peer is shutting down, a request

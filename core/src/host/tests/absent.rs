@@ -225,11 +225,11 @@ fn a_call_that_is_told_to_wait_does_so_for_any_peer() {
 }
 
 #[test]
-fn a_request_without_a_deadline_waits_for_the_default_timeout_unless_its_peer_is_kept() {
+fn a_request_without_a_deadline_waits_for_30_seconds_unless_its_peer_is_kept() {
     for kind in [Kind::Named, Kind::Exchange] {
         let mut world = World::after_departure(kind, Intent::Dormant);
         let call = world.call(None, Duration::MAX);
-        assert_eq!(world.outcome(call, TIMEOUT - SECOND), None, "{kind:?}");
+        assert_eq!(world.outcome(call, 29 * SECOND), None, "{kind:?}");
         assert_eq!(world.outcome(call, 2 * SECOND), Some(Err("not_connected")), "{kind:?}");
         world.assert_fails_at_once(None);
 

@@ -15,8 +15,8 @@ use crate::{
     },
 };
 
-/// The default timeout of typed requests. A request without a deadline waits as long for a peer that is not kept.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request without a deadline waits for a peer that is not kept. No language has a longer default timeout.
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 impl Client {
     pub(in crate::requests) fn set_wait_for_ready(&mut self, id: OutboundId, wait_for_ready: bool) {
@@ -103,6 +103,6 @@ impl Peer {
 }
 
 fn defaults_of(call: &Call) -> Defaults {
-    let max_wait = if call.deadline == Instant::NEVER { DEFAULT_TIMEOUT } else { Duration::MAX };
+    let max_wait = if call.deadline == Instant::NEVER { MAX_WAIT } else { Duration::MAX };
     Defaults { max_wait_if_kept: Duration::MAX, max_wait }
 }
