@@ -135,6 +135,8 @@ where
 
     let mut swarm = dial::<C>(&node).await;
     let rust_id = *swarm.local_peer_id();
+    // The swarm dials only once it is polled.
+    let requests = requests.with_wait_for_ready(true);
     let mut call = pin!(requests.request(rust_id.to_string().parse().unwrap(), &SeptaContact::new(node.peer_id())));
     let mut septa_response = None;
     let mut rust_response = None;

@@ -94,8 +94,9 @@ async fn send(folder: &Path, relay: &str) -> (Running, Result<(), String>) {
     let (content, inbox) = (septa_interop::exchange::pattern(1_000_000), tempdir().unwrap());
     fs::write(folder.join("photo"), &content).unwrap();
     let mut sender = Running::start("b", folder, &format!("send photo --identity me.key --relay {relay}")).await;
-    let pasted = after(&mut sender.out, "  septa ").await;
-    let outcome = output(&mut typed("a", inbox.path(), &pasted).await).await;
+    let pasted = after(&mut sender.out, "  echo ").await;
+    let (code, addr) = pasted.split_once(" | septa recv ").unwrap();
+    let outcome = output(&mut typed("a", inbox.path(), &format!("recv {code} {addr}")).await).await;
     (sender, outcome.map(|_| assert!(fs::read(inbox.path().join("photo")).unwrap() == content)))
 }
 
