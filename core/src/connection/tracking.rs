@@ -18,6 +18,8 @@ pub enum Tracking {
     Refusals,
     /// Like `BestEffort`, but for the rest of the stream's life a close waits briefly for all output.
     Gossip,
+    /// Like `Gossip`, but all output that a close cuts off is reported. Output that the peer's close overtakes is not.
+    Forwards,
     /// The owner handles every loss in both directions. It also continues on another connection.
     Untracked,
     /// Like `Untracked`, for a half of a circuit that this node relays.

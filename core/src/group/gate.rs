@@ -234,6 +234,10 @@ impl<M: Machine> Machine for Gate<M> {
         if peer.is_none_or(|peer| self.admits(peer)) { self.inner.backlog(peer) } else { 0 }
     }
 
+    fn is_relied_on(&self, peer: Peer) -> bool {
+        self.admits(peer) && self.inner.is_relied_on(peer)
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         !self.admits(peer) || self.inner.has_room(peer)
     }

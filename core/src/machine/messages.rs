@@ -90,6 +90,15 @@ pub trait Machine: Protocol {
         let _ = peer;
         0
     }
+
+    /// Whether a [best-effort](Protocol::is_best_effort) machine has passed on messages that the peer gets nowhere else.
+    ///
+    /// If so, a close that cuts them off is reported. It is no loss if the peer leaves first. Return the peer from
+    /// [`poll_peer`](Self::poll_peer) when this becomes true. Default: false.
+    fn is_relied_on(&self, peer: Peer) -> bool {
+        let _ = peer;
+        false
+    }
 }
 
 /// A peer of a [`Machine`], from its arrival until it is gone. After that, its number is reused.

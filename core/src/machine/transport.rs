@@ -148,7 +148,7 @@ pub trait Transport {
     /// Ready once the written bytes have left a stream's buffer.
     fn poll_flushed(&mut self, stream: StreamId) -> Poll<Result<(), Failure>>;
 
-    /// Whether the peer's node has all data of a finished stream. If that is unknown, it is asked.
+    /// Calls [`Stream::confirm_arrival`](crate::connection::Stream::confirm_arrival).
     fn confirm_arrival(&mut self, stream: StreamId) -> bool;
 
     /// Lets the peer send `len` bytes without waiting.

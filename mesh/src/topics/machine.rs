@@ -119,6 +119,10 @@ impl Machine for Mesh {
         self.gate.backlog(peer)
     }
 
+    fn is_relied_on(&self, peer: Peer) -> bool {
+        self.gate.is_relied_on(peer)
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         let is_paused = self.pause.as_ref().is_some_and(|pause| pause.peers.contains(&peer));
         !is_paused && self.gate.has_room(peer)

@@ -33,6 +33,10 @@ struct Room {
 
 impl Room {
     fn new(clients: u16) -> Self {
+        Self::with(clients, false)
+    }
+
+    fn with(clients: u16, do_clients_listen: bool) -> Self {
         let simulation = Simulation::new(1);
         simulation.set_max_steps(u64::MAX);
         simulation.set_link(LinkOptions { latency: Duration::from_millis(10), ..LinkOptions::default() });
@@ -42,7 +46,11 @@ impl Room {
         let addr = Multiaddr::from_socket_addr((room.simulation.ip(1), 4001).into());
         let addr = room.simulation.block_on(room.members[0].node.bind(&addr)).unwrap().unwrap();
         for number in 1..=clients {
-            room.join(number).keep(&addr).unwrap();
+            let client = room.join(number);
+            if do_clients_listen {
+                room.simulation.block_on(client.bind("/ip4/0.0.0.0/tcp/4001")).unwrap().unwrap();
+            }
+            client.keep(&addr).unwrap();
             room.simulation.run_for(Duration::from_millis(10)).unwrap();
         }
         room.simulation.run_for(5 * SECOND).unwrap();
@@ -132,14 +140,34 @@ fn a_publisher_that_has_not_joined_is_told_of_each_client_that_is_cut_off() {
     assert_eq!(named, room.members[1..].iter().map(|member| member.node.peer_id()).collect());
 }
 
+/// The hub has written its first message, which has not arrived yet.
+fn forwarding(clients: u16, do_clients_listen: bool) -> Room {
+    let room = Room::with(clients, do_clients_listen);
+    room.publish(1, 100);
+    room.simulation.run_for(Duration::from_millis(15)).unwrap();
+    room
+}
+
 #[test]
 fn the_shutdown_of_a_hub_fails_if_it_cuts_off_forwarded_messages() {
-    let room = Room::new(16);
-    room.publish(1, 100);
-    // The hub has written the message, which has not arrived yet.
-    room.simulation.run_for(Duration::from_millis(15)).unwrap();
-    room.simulation.cut_network();
-    let error = room.simulation.block_on(room.members[0].node.shutdown_gracefully(SECOND)).unwrap().unwrap_err();
-    let named = BTreeSet::from_iter(error.undelivered.iter().filter_map(|report| report.peer));
-    assert!(room.members[2..].iter().all(|member| named.contains(&member.node.peer_id())), "{error}");
+    for room in [forwarding(16, false), forwarding(4, true)] {
+        room.simulation.cut_network();
+        let error = room.simulation.block_on(room.members[0].node.shutdown_gracefully(SECOND)).unwrap().unwrap_err();
+        let named = BTreeSet::from_iter(error.undelivered.iter().filter_map(|report| report.peer));
+        assert!(room.members[2..].iter().all(|member| named.contains(&member.node.peer_id())), "{error}");
+    }
+}
+
+#[test]
+fn clients_that_leave_with_the_hub_do_not_fail_its_shutdown() {
+    for do_clients_listen in [false, true] {
+        let room = Room::with(4, do_clients_listen);
+        room.publish(1, 100);
+        room.simulation.run_for(Duration::from_millis(9)).unwrap();
+        for member in &room.members[2..] {
+            member.node.begin_shutdown(30 * SECOND);
+        }
+        room.simulation.run_for(Duration::from_millis(2)).unwrap();
+        room.simulation.block_on(room.members[0].node.shutdown_gracefully(30 * SECOND)).unwrap().unwrap();
+    }
 }

@@ -76,6 +76,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) awaits_response: bool,
     /// Whether each write is a whole response, whose loss counts although the stream is unfinished.
     pub(in crate::connection) carries_responses: bool,
+    /// Whether it carries forwarded messages that the peer gets from no other node.
+    pub(super) carries_forwards: bool,
     /// The bytes of output before those of the application.
     pub(super) negotiation_len: u32,
     pub(in crate::connection) traffic: Traffic,
@@ -125,6 +127,7 @@ impl Entry {
             has_read_since_write: false,
             awaits_response: false,
             carries_responses: false,
+            carries_forwards: false,
             negotiation_len: 0,
             traffic: Traffic::default(),
             tag: 0,

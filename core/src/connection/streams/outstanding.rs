@@ -22,15 +22,16 @@ impl Entry {
         self.output.is_own = tracking == Tracking::Application && self.purpose == Purpose::Unsolicited;
         self.is_relayed = tracking == Tracking::Relayed;
         self.carries_responses |= tracking == Tracking::Responses;
+        self.carries_forwards |= tracking == Tracking::Forwards;
         self.best_effort_from = match tracking {
             Tracking::Application | Tracking::Reported | Tracking::Responses => None,
-            Tracking::BestEffort | Tracking::Gossip | Tracking::Untracked | Tracking::Relayed => {
+            Tracking::BestEffort | Tracking::Gossip | Tracking::Forwards | Tracking::Untracked | Tracking::Relayed => {
                 Some(self.tracked_len())
             }
             Tracking::Refusals => return self.excuse_further_output(id, session),
         };
         match tracking {
-            Tracking::Gossip => self.purpose = Purpose::Gossip,
+            Tracking::Gossip | Tracking::Forwards => self.purpose = Purpose::Gossip,
             Tracking::Untracked | Tracking::Relayed => self.purpose = Purpose::Untracked,
             Tracking::Responses if self.purpose == Purpose::Untracked => self.purpose = Purpose::Expected,
             _ => {}
@@ -60,11 +61,11 @@ impl Entry {
         self.best_effort_from.unwrap_or(self.traffic.sent)
     }
 
-    /// Whether the output is only subscriptions, control messages and forwarded messages.
+    /// Whether the output is only subscriptions, control messages and messages that the peer has other sources for.
     ///
     /// A close waits for those, but their loss is no loss of the application.
     fn is_foreign_gossip(&self) -> bool {
-        self.purpose == Purpose::Gossip && self.tracked_len() == 0
+        self.purpose == Purpose::Gossip && self.tracked_len() == 0 && !self.carries_forwards
     }
 
     /// For gossip with messages of the application, the bytes after the last one. `None` if no receipt could show more.

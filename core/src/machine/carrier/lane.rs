@@ -76,6 +76,8 @@ pub(super) struct Outbound {
     batched: usize,
     /// The messages of all batches whose loss must be reported.
     pub(super) carried: usize,
+    /// Whether the peer [relies on](Machine::is_relied_on) the messages that the stream has carried.
+    is_relied_on: bool,
     /// Set while output waits that must be delivered or reported.
     hold: Hold,
 }
@@ -89,12 +91,13 @@ impl Outbound {
             unsent: VecDeque::new(),
             batched: 0,
             carried: 0,
+            is_relied_on: false,
             hold: Hold::default(),
         }
     }
 
     fn owes_batch(&self, machine: &impl Machine) -> bool {
-        !self.unsent.is_empty() && (self.batched > 0 || !machine.is_best_effort())
+        !self.unsent.is_empty() && (self.batched > 0 || self.is_relied_on || !machine.is_best_effort())
     }
 }
 
@@ -315,9 +318,15 @@ impl Lane {
         out: &mut Out,
     ) -> Poll<Result<(), Failure>> {
         let queued = self.queued(machine);
-        let Some(Outbound { stream, since: Some(_), unsent, batched, carried, .. }) = &mut self.outbound else {
+        let Some(Outbound { stream, since: Some(_), unsent, batched, carried, is_relied_on, .. }) = &mut self.outbound
+        else {
             return Poll::Pending;
         };
+        // A batch of the backlog is tracked more strictly, so this waits for the next batch.
+        if !*is_relied_on && *batched == 0 && machine.is_relied_on(self.peer) {
+            *is_relied_on = true;
+            cx.transport.set_tracking(*stream, Tracking::Forwards);
+        }
         ready!(cx.flush(*stream, unsent))?;
         if self.last_batches >= MAX_LAST_BATCHES {
             return Poll::Pending;

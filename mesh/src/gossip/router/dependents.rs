@@ -9,9 +9,13 @@
 //! * It was pruned for lack of room. A peer that finds no other mesh grafts again after each backoff, and so stays fed.
 //! * It has requested a message that a mesh would have brought it long before.
 //!
+//! A peer that has never sent an id cannot be offered messages. If it shows no other source, it is sent each message in
+//! the message's last heartbeat of gossip.
+//!
 //! Feeding ends after a time, or when the peer sends IDONTWANT or PRUNE. A Septa node with a complete mesh answers a
 //! duplicate from outside its mesh with IDONTWANT, so a large mesh pays for a wrong guess with about one copy.
 
+use alloc::vec::Vec;
 use core::{mem, time::Duration};
 
 use super::Gossip;
@@ -20,6 +24,7 @@ use crate::gossip::{
     state::{
         cache::Envelope,
         keys::TopicKey,
+        peer::Dialect,
         peer_set::{PeerSet, Slot},
         queue::{Purpose, Queued},
     },
@@ -94,13 +99,32 @@ impl Gossip {
         }
     }
 
+    /// Sends the messages whose gossip ends now to a peer that cannot be offered them, unless it has another source.
+    pub(super) fn send_unofferable(&mut self, key: TopicKey, slot: Slot) {
+        let Some(peer) = self.peers.get(slot).filter(|peer| matches!(peer.dialect, Dialect::Probed(_))) else { return };
+        if self.config.mesh_size == 0 || self.is_barred(slot) || !self.depends(key, slot) {
+            return;
+        }
+
+        let arrival = peer.connected_at;
+        for serial in Vec::from_iter(self.cache.unoffered(key, slot, self.history_gossip.saturating_sub(1))) {
+            if let Some(cached) = self.cache.get(Some(serial)).filter(|cached| arrival <= cached.since) {
+                let envelope = cached.envelope.clone();
+                self.enqueue(
+                    slot,
+                    &Queued { envelope, serial: Some(serial), purpose: Purpose::Forward, since: self.now },
+                );
+            }
+        }
+    }
+
     /// Notes that the peer has had a message of the topic that it did not get from this node, and did not write.
     pub(super) fn note_other_source(&mut self, key: TopicKey, slot: Slot) {
         if let Some(topic) = self.topics.get_mut(&key) {
             topic.supplied[0].insert(slot);
         }
         if let Some(peer) = self.peers.get_mut(slot) {
-            peer.forwarded.take_if(|forwarded| forwarded.topic == key);
+            peer.forwarded.take_if(|forwarded| forwarded.topic == Some(key));
         }
     }
 

@@ -206,7 +206,6 @@ impl Gossip {
         self.pending.forget(slot);
         self.splitters.remove(&slot);
         self.held_up.remove(&slot);
-        self.unconfirmed.remove(slot);
         self.release_senders();
     }
 }

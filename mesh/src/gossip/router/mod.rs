@@ -111,8 +111,6 @@ pub struct Gossip {
     unjudged_senders: Option<BTreeSet<PeerId>>,
     /// Whether the mesh is closed, or its node has begun to shut down.
     is_ending: bool,
-    /// The peers whose streams can still hold forwarded messages that must arrive before the end.
-    unconfirmed: PeerSet,
     /// The numbers of messages that were dropped for each peer since then, until the node is told.
     undelivered: BTreeMap<PeerId, u64>,
     /// By the name of the topic, at most one for each cause.
@@ -195,7 +193,6 @@ impl Gossip {
             pending: Pending::default(),
             unjudged_senders: None,
             is_ending: false,
-            unconfirmed: PeerSet::default(),
             undelivered: BTreeMap::new(),
             losses: BTreeMap::new(),
             cache: Cache::default(),
@@ -441,6 +438,10 @@ impl Machine for Gossip {
         peer.map_or_else(|| self.held.unreleased(), |peer| self.owed_to(peer.index()))
     }
 
+    fn is_relied_on(&self, peer: Peer) -> bool {
+        self.owes_written(peer.index())
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         let slot = peer.index();
         !self.yielding.contains(slot) && !self.paused.contains(slot) && !self.held_up.contains_key(&slot)
@@ -454,9 +455,6 @@ impl Machine for Gossip {
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
         self.advance(now);
-        if self.confirm_written(peer.index()) {
-            return;
-        }
         match self.next_control(peer.index()) {
             Some(rpc) => out.write(&rpc),
             None => self.write_messages(peer.index(), out),

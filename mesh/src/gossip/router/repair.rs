@@ -246,6 +246,9 @@ impl Gossip {
             for slot in others.iter().cycle().skip(start).take(others.len()).skip(share) {
                 self.offer(key, &name, *slot, Scope::LastChance);
             }
+            for slot in others {
+                self.send_unofferable(key, slot);
+            }
         }
     }
 

@@ -74,9 +74,10 @@ pub(crate) struct Traffic {
 /// The latest messages that a peer was forwarded while it showed no other source.
 #[derive(Clone, Copy)]
 pub(crate) struct Forwarded {
-    pub(crate) topic: TopicKey,
-    pub(crate) since: Instant,
-    pub(crate) last_at: Instant,
+    /// `None` if they belong to several topics.
+    pub(crate) topic: Option<TopicKey>,
+    /// Until when they can be in its stream.
+    pub(crate) until: Instant,
 }
 
 /// Whether the peer has named an address at which others can dial it.

@@ -146,12 +146,8 @@ fn a_hub_that_is_ending_owes_the_messages_in_the_stream_of_a_peer_without_anothe
     for peer in [0, 2] {
         s.relay(peer, &sized(0, LEN));
     }
-    for peer in 1..3 {
-        s.stall(peer, true);
-    }
-    s.run(Gossip::handle_draining);
-    assert_eq!([0, 1, 2].map(|peer| s.node.backlog(Some(Peer::new(peer)))), [0, 1, 0]);
+    assert!(!s.node.is_relied_on(Peer::new(1)));
 
-    assert!(!s.read_one(1));
-    assert!(s.node.is_flushed());
+    s.run(Gossip::handle_draining);
+    assert_eq!([0, 1, 2].map(|peer| s.node.is_relied_on(Peer::new(peer))), [false, true, false]);
 }

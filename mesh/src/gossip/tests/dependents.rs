@@ -108,3 +108,21 @@ fn a_client_that_does_not_listen_is_fed_before_it_grafts() {
     s.send(CLIENT, rpc().graft(NEWS));
     assert_eq!(s.copies(CLIENT), NOTHING);
 }
+
+#[test]
+fn a_silent_peer_that_grafts_late_gets_every_message() {
+    let mut s = joined(Config::default(), 5);
+    s.join(CLIENT);
+    for seqno in 1..=40 {
+        s.relay(0, &signed(seqno));
+        s.wait(SECOND / 2);
+        for offered in s.offers(CLIENT) {
+            s.send(CLIENT, rpc().iwant([offered]));
+        }
+    }
+    s.send(CLIENT, rpc().graft(NEWS));
+
+    let mut copies = s.copies(CLIENT);
+    copies.sort_unstable();
+    assert_eq!(copies, Vec::from_iter(1..=40));
+}
