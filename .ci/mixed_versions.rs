@@ -103,7 +103,7 @@ async fn converse() -> Result<(), Box<dyn Error>> {
         assert_eq!((cluster.stats().members.lost, cache.get(&other).await?), (0, Some(vec![7_u64, 8])));
     }
     if let Err(error) = node.shutdown_gracefully(LONG).await {
-        // A one-way channel has no acknowledgements, so its messages are in doubt if the peer has left first.
+        // The release sends no receipt on a one-way channel, so the messages are in doubt if it has left first.
         let mut losses = error.undelivered.iter();
         assert!(
             losses.all(|loss| loss.is_in_doubt && loss.protocol.as_ref() == Some(channels[3].protocol())),

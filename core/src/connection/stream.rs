@@ -158,6 +158,16 @@ impl Stream<'_> {
             })
     }
 
+    /// Whether the peer's node has all that was written. If that is unknown, the peer is asked.
+    ///
+    /// Once the stream is reset or its connection has ended, only the receipt of a Septa peer counts.
+    pub fn confirm_arrival(&mut self) -> bool {
+        match self.lost() {
+            WriteError::Blocked | WriteError::Finished => self.confirmed().is_ok(),
+            _ => self.connection.any_streams().is_some_and(|streams| streams.has_receipt(self.id)),
+        }
+    }
+
     /// Whether the peer has reset or dropped the stream, or its connection has ended. Received data may still be unread.
     ///
     /// After false, [`Event::Writable`](super::Event::Writable) follows when that changes, or earlier.

@@ -243,7 +243,7 @@ impl Transport for Host {
     }
 
     fn confirm_arrival(&mut self, stream: StreamId) -> bool {
-        self.stream(stream).is_some_and(|mut stream| stream.confirmed().is_ok())
+        self.stream(stream).is_some_and(|mut stream| stream.confirm_arrival())
     }
 
     fn grow_window(&mut self, stream: StreamId, len: u32) {

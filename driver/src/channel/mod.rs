@@ -155,8 +155,9 @@ impl Node {
     /// This end writes only on the stream that it opened. It neither writes on nor finishes the peer's stream, because
     /// programs such as go-libp2p would conclude that this node is gone.
     ///
-    /// Nothing is acknowledged. So if the peer leaves first, all messages of the stream are reported as in doubt, and
-    /// the [shutdown](Self::shutdown_gracefully) fails unless the application has taken that event.
+    /// Messages are not acknowledged. A Septa peer that has taken them all confirms that when it leaves. If any other
+    /// peer leaves first, all messages of the stream are reported as in doubt, and the
+    /// [shutdown](Self::shutdown_gracefully) fails unless the application has taken that event.
     ///
     /// # Errors
     /// See [`ChannelError`].

@@ -347,7 +347,7 @@ impl Stream {
     }
 
     pub(crate) fn confirm_arrival(&self) -> bool {
-        self.shared.update_and_wake(|inner| inner.core().is_ok_and(|core| core.stream(self.id).confirmed().is_ok()))
+        self.shared.update_and_wake(|inner| inner.core().is_ok_and(|core| core.stream(self.id).confirm_arrival()))
     }
 
     pub(crate) fn grow_window(&mut self, len: u32) {

@@ -86,6 +86,8 @@ pub struct Ended {
     /// This end opened the stream and [sent](super::Inboxes::mark_sent) on it, but received no message. If the peer
     /// reset the stream, it may not have read it.
     pub was_unanswered: bool,
+    /// The application has taken every whole message.
+    pub is_taken: bool,
 }
 
 /// An event for the application.

@@ -199,8 +199,9 @@ impl<S> Inboxes<S> {
         entry.stream = None;
         let stats = entry.stats();
         let was_unanswered = entry.opener == Opener::Local && entry.has_sent && stats.received_messages == 0;
+        let is_taken = !entry.has_messages() && !entry.is_rejected;
         self.unblock(&key.peer, readers);
-        Ended { was_too_long: stats.too_long_messages > 0, was_unanswered }
+        Ended { was_too_long: stats.too_long_messages > 0, was_unanswered, is_taken }
     }
 
     /// Returns the next event: losses first, then a message of the peer whose turn it is.

@@ -18,7 +18,7 @@ use crate::{
     collections::{OrdMap, OrdSet},
     connection::{
         Tracking,
-        codes::stream::{GATED, NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+        codes::stream::{GATED, NO_ERROR, PROTOCOL_VIOLATION, RECEIPT, RESOURCE_LIMIT},
     },
     machine::{Deadlines, Failure, Io, MAX_CHUNK, UniqueQueue},
     node::{MessageCounts, Node},
@@ -396,6 +396,10 @@ impl Streams {
             End::Disconnected | End::Reset if session.is_some() => self.release(io, stream, Some(NO_ERROR)),
             End::Closed if is_sent_on => self.readers.due.push(stream),
             _ if is_sent_on => {}
+            // Without a receipt, the peer would report all messages of the stream as in doubt.
+            End::Closed if ended.is_taken && io.transport.poll_read(stream, 1).is_pending() => {
+                self.release(io, stream, Some(RECEIPT));
+            }
             // Tells the peer at once that its messages are no longer accepted.
             End::Closed => self.release(io, stream, Some(NO_ERROR)),
             End::Finished | End::Disconnected | End::Reset => {

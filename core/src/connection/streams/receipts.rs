@@ -171,6 +171,14 @@ impl Streams {
         }
     }
 
+    /// Whether the peer's reset or close confirms all output of a stream.
+    pub(in crate::connection) fn has_receipt(&self, id: StreamId) -> bool {
+        let Some(entry) = self.entries.get(&id) else { return false };
+        let whole = Receipt { stream: id.get(), len: wrapped(entry.written_len()) };
+        self.session.reset_code(id).is_some_and(|code| entry.is_whole_receipt(code))
+            || self.receipts_of_peer().contains(&whole)
+    }
+
     /// Stops tracking the uploads that the peer's close has confirmed as read.
     pub(super) fn confirm_read_uploads(&mut self) {
         let is_read = |receipt: &Receipt| {

@@ -8,7 +8,7 @@ use futures_util::{
 };
 use septa_core::{ProtocolId, connection::codes};
 use septa_driver::{
-    Channel, ReadError, Stream,
+    Channel, Node, ReadError, Stream,
     channel::{ChannelError, ChannelOptions, CompressionLevel, Received},
 };
 
@@ -139,5 +139,34 @@ fn messages_do_not_wait_for_the_next_try_once_the_peer_has_opened_a_stream() {
             drop((near, far));
         });
         nodes.end();
+    }
+}
+
+#[test]
+fn a_receiver_that_leaves_first_fails_the_senders_shutdown_only_if_it_has_not_taken_every_message() {
+    let kinds = [Node::one_way_channel, Node::shared_channel];
+    for (conditions, open) in conditions(4).flat_map(|it| kinds.map(|open| (it, open))) {
+        for (taken, is_dropped) in [(3, false), (3, true), (2, false), (2, true)] {
+            let nodes = Nodes::new(conditions, 2);
+            nodes.run(async {
+                let [sender, receiver] =
+                    [0, 1].map(|it| open(&nodes.nodes[it], FLOODSUB, ChannelOptions::default()).unwrap());
+                connected_to(&nodes, 1).await;
+                for _ in 0..3 {
+                    sender.send(nodes.peer(1), b"reading").await.unwrap();
+                }
+                for _ in 0..taken {
+                    message(&receiver).await;
+                }
+                if is_dropped {
+                    drop(receiver);
+                }
+                _ = nodes.nodes[1].shutdown_gracefully(Duration::from_secs(30)).await;
+                nodes.sleep(Duration::from_secs(1)).await;
+
+                let result = nodes.nodes[0].shutdown_gracefully(Duration::from_secs(30)).await;
+                assert_eq!(result.is_ok(), taken == 3, "{conditions:?}: {result:?}");
+            });
+        }
     }
 }

@@ -98,7 +98,8 @@ impl Sender {
         }
     }
 
-    /// Reports the end of a stream without acknowledgements. If it has failed, any of its messages may be lost.
+    /// Reports the end of a stream without acknowledgements. If it has failed without a receipt, any of its messages may
+    /// be lost.
     pub(super) fn report_unacknowledged(
         &mut self,
         turn: &mut Turn<'_, '_>,
@@ -111,7 +112,10 @@ impl Sender {
         if count == 0 {
             return;
         }
-        let Some(failure) = failure else {
+        let transport = &mut *turn.io.transport;
+        let mut has_receipt =
+            || transport.poll_lost(attempt.stream).is_ready() && transport.confirm_arrival(attempt.stream);
+        let Some(failure) = failure.filter(|_| was_begun || !has_receipt()) else {
             return turn.reports.remember(self.peer, self.report(turn.setup, count, UndeliveredCause::Unconfirmed));
         };
 
