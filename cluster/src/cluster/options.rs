@@ -157,8 +157,7 @@ impl ClusterOptions {
     /// Keeps the state in a store, so that it survives a stop of all members. The caches do not.
     ///
     /// An instance merges the store's snapshots before it is ready. It refuses those of a cluster with another name or
-    /// key. Only an instance that starts the cluster, and finds none of its own key, loads those of another, and reports
-    /// that as a problem: so the state outlasts a new key. The instance saves the state:
+    /// key. The instance saves the state:
     ///
     /// * 1 s after a write of its own;
     /// * after a write of another member, within 2 s plus 1 s for each member;
@@ -178,8 +177,8 @@ impl ClusterOptions {
 
     /// Sets whether the instance starts only from a [store](Self::snapshots) that has state.
     ///
-    /// Set it once the cluster has saved a write. An empty store, such as the mount point of a volume that is not
-    /// mounted, then keeps the instance from becoming ready, where it would otherwise give a warning.
+    /// Set it once the cluster has saved a write. An empty store, such as the wrong volume of a container,
+    /// then keeps the instance from becoming ready, where it would otherwise give a warning.
     ///
     /// Default: false.
     pub fn require_snapshot(mut self, is_required: bool) -> Self {

@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use septa_cluster::snapshots::{MAX_SNAPSHOT_LEN, SnapshotStore, StoreFuture};
 
+use super::mounts;
 use crate::{Disk, Node, runtime::FileWrite};
 
 /// The end of the name of a file that is being written.
@@ -22,7 +23,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 /// Keeps [snapshots](super::ClusterOptions::snapshots) as files that only their owner can read.
 ///
 /// The directory must exist, because a mistyped path or a volume that is not mounted must not look like an empty store.
-/// On Unix, a running instance also notices when only the bare mount point is left.
+/// On Linux, an empty directory is also refused if `/etc/fstab` puts it on a volume that is not mounted. On Unix, a running
+/// instance notices when only the bare mount point is left.
 #[derive(Debug)]
 pub struct SnapshotDir {
     disk: Disk,
@@ -139,10 +141,16 @@ fn list(path: &Path, before: Seen) -> io::Result<(Vec<OsString>, Identity)> {
     };
     let names = fs::read_dir(path)?.map(|entry| entry.map(sweep).map(name)).collect::<io::Result<Vec<_>>>()?;
 
+    let has_snapshot = names.iter().any(|name| name.as_encoded_bytes().ends_with(b".snapshot"));
+    if !has_snapshot && let Some(point) = mounts::bare_mount_point(path, mounts::TABLES)? {
+        let cause = format!("/etc/fstab has a volume for {}, which is not mounted", point.display());
+        return Err(io::Error::new(ErrorKind::StaleNetworkFileHandle, cause));
+    }
+
     // The mount point of a volume that is gone. A volume that is mounted again can have other numbers, too.
     let identity = identity(&fs::metadata(path)?);
     let is_another = matches!(before, Seen::Directory(known) if known != identity);
-    if is_another && !names.iter().any(|name| name.as_encoded_bytes().ends_with(b".snapshot")) {
+    if is_another && !has_snapshot {
         return Err(io::Error::new(ErrorKind::StaleNetworkFileHandle, "another directory has taken its place"));
     }
     Ok((names, identity))

@@ -33,6 +33,7 @@ mod dispatcher;
 mod error;
 mod events;
 mod handle;
+mod mounts;
 mod saving;
 mod shared;
 mod state;
