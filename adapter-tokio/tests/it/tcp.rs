@@ -78,7 +78,8 @@ async fn exchanges(streams: u8) {
         let identity = Identity::from_ed25519_seed([seed; 32]);
         septa_tokio::build_node(Node::builder(identity).connection_config(config.clone())).unwrap()
     };
-    let (alice, bob) = (quiet(1), quiet(2));
+    let alice = quiet(1);
+    let bob = quiet(2);
     let mut incoming = bob.accept(ECHO).unwrap();
     let near = alice.connect_to(&bob.bind("/ip4/127.0.0.1/tcp/0").await.unwrap()).await.unwrap();
     tokio::spawn(async move {

@@ -15,7 +15,10 @@ use septa_driver::{
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
 };
 
-use crate::world::{World, calm, next_connection};
+use crate::{
+    limits::one_connection,
+    world::{World, calm, next_connection},
+};
 
 /// A host whose IPv6 leads nowhere, and whose listeners on `[::]` take IPv4 connections too and call both ends of them
 /// `::ffff:a.b.c.d`.
@@ -100,6 +103,30 @@ fn a_live_ipv4_address_is_tried_second_however_many_dead_ipv6_ones_a_name_has() 
         let took = world.simulation.now().saturating_duration_since(begun);
         assert!(second.contains(&took), "{took:?}");
         let _ = node.shutdown_gracefully(Duration::ZERO).await;
+    });
+    world.end();
+}
+
+fn with_one_connection(host: Arc<dyn Runtime>) -> Node {
+    Node::builder(Identity::from_ed25519_seed([3; 32])).config(one_connection()).build(host).unwrap()
+}
+
+#[test]
+fn one_free_place_is_enough_for_every_address_of_a_name() {
+    let world = World::new(calm());
+    let name = half_dead(&world);
+    let carol = with_one_connection(world.simulation.host("carol"));
+    let dave = with_one_connection(Arc::new(DualStack(world.simulation.host("dave"))));
+    world.run(async {
+        world.listen().await;
+        // The dead addresses refuse carol, and stay silent for dave.
+        for (node, longest) in [(carol, Duration::from_millis(100)), (dave, Duration::from_secs(3))] {
+            let begun = world.simulation.now();
+            assert_eq!(node.connect_to(&name).await.unwrap().remote_addr(), world.bob_addr());
+            let took = world.simulation.now().saturating_duration_since(begun);
+            assert!(took < longest, "{took:?}");
+            node.shutdown_gracefully(Duration::from_secs(5)).await.unwrap();
+        }
     });
     world.end();
 }

@@ -63,7 +63,7 @@ fn silent_dialers_hold_up_handshakes_no_longer_than_their_deadline() {
     world.end();
 }
 
-fn one_connection() -> Config {
+pub(crate) fn one_connection() -> Config {
     let limits = Config { max_connections: 1, max_inbound: 1, reserved_connections: 0, ..Config::default() };
     Config { high_watermark: 1, low_watermark: 1, ..limits }
 }
