@@ -20,7 +20,7 @@ pub mod types {
         discovery::Config as DiscoveryConfig,
         exchange::Config as ExchangeConfig,
         gossip::{
-            Gossip, IdInput, Memory, Reason, Stats, SubscribeError as GossipSubscribeError, TopicConfig,
+            Gossip, IdInput, Loss, Memory, Reason, Stats, SubscribeError as GossipSubscribeError, TopicConfig,
             wire::{IdForm, MessageId, Origin},
         },
         mdns::{Config as MdnsConfig, Interface, Service},

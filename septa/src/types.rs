@@ -20,9 +20,12 @@ pub use septa_core::{
     requests::rpc::{ClientStats, ServerStats},
     trace::TraceContext,
     websocket::{Tls as WebSocketTls, TlsSession as WebSocketTlsSession},
+    yamux::{Config as YamuxConfig, MemoryLimits, MemoryPool},
 };
 #[cfg(feature = "inspect")]
 pub use septa_driver::inspect::InspectionSocket;
+#[cfg(feature = "wss")]
+pub use septa_driver::websocket::SystemTls;
 #[cfg(feature = "async")]
 pub use septa_driver::{
     node::{EventFilter, Health, InboundStream, IncomingStreams, NodeGuard, NodeLimits, Recollection},

@@ -18,7 +18,8 @@ pub struct ChannelName(Arc<str>);
 /// The text is not the name of a channel.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "not a channel name: it must have 1 to 64 of A-Z, a-z, 0-9, '_' and '-'; a channel also takes one like /chat/1"
+    "not a valid name: use 1 to 64 of A-Z, a-z, 0-9, '_' and '-'; only channels and typed requests also take a protocol ID \
+     such as /chat/1"
 )]
 pub struct InvalidChannelName;
 

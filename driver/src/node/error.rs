@@ -131,7 +131,7 @@ pub enum ReachError {
 }
 
 const COOLDOWN_HINT: &str = "wait before the next attempt";
-const NO_ADDRESS_HINT: &str = "add one";
+const NO_ADDRESS_HINT: &str = "connect to its address first, or keep that address";
 
 septa_core::error_hints!(ReachError {
     Self::Ended { state: PeerState::Cooldown, .. } => COOLDOWN_HINT,

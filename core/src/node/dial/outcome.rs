@@ -139,7 +139,7 @@ pub enum DialError {
 
 crate::error_hints!(DialError {
     Self::Banned => "lift the ban first",
-    Self::NoAddresses => "add one",
+    Self::NoAddresses => "connect to its address first, or keep that address",
     Self::Cooldown { left } => format_args!("try again in {left:?}"),
     Self::Full => "remove a peer or raise the limit",
 });
