@@ -2,7 +2,7 @@
 
 use std::{env, process::Command, time::Duration};
 
-use septa_core::ProtocolId;
+use septa_core::{Format, ProtocolId};
 use septa_driver::{Node, channel::Received};
 
 const LARGE: usize = 30 << 20;
@@ -20,6 +20,10 @@ fn child() {
 
 async fn job(address: &str, form: &str) -> Result<(), septa_core::AnyError> {
     let node = septa_tokio::start().await?;
+    if form == "calls" {
+        return call_own_server(&node, address).await;
+    }
+
     let peer = node.keep(address)?;
     if let "stream" | "unfinished stream" = form {
         let mut stream = node.open(peer, "/upload/1").await?;
@@ -48,6 +52,26 @@ async fn job(address: &str, form: &str) -> Result<(), septa_core::AnyError> {
         "large" => while reports.try_send(peer, vec![0; LARGE / 500]).is_ok() {},
         _ => _ = reports.send(peer, "last").await?,
     }
+    Ok(())
+}
+
+async fn call_own_server(client: &Node, address: &str) -> Result<(), septa_core::AnyError> {
+    let server = septa_tokio::start().await?;
+    server.serve("/echo/1", |_, mut stream| async move {
+        let request = stream.read_all(1024).await?;
+        Ok(stream.send(&request).await?)
+    })?;
+    server.typed_requests("/double/1", Format::Json)?.serve(|_, number: u8| async move { 2 * number });
+    let peer = client.keep(server.bind(address).await?)?;
+
+    let double = client.typed_requests::<u8, u8>("/double/1", Format::Json)?;
+    for _ in 0..10 {
+        assert_eq!(double.request(peer, &2).await?, 4);
+    }
+    let mut stream = client.open(peer, "/echo/1").await?;
+    stream.send(b"hello").await?;
+    stream.finish()?;
+    assert_eq!(stream.read_all(1024).await?, "hello");
     Ok(())
 }
 
@@ -136,6 +160,15 @@ async fn a_long_upload_arrives_or_is_named() {
             let read = async { incoming.next().await.unwrap().stream.read_all(1 << 20).await };
             let (stderr, upload) = soon(async { tokio::join!(run(&address, "long stream", threads), read) }).await;
             assert!(upload.is_ok() || stderr.contains("/upload/1"), "{address}, {threads}: {stderr}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn responses_that_were_sent_are_not_named() {
+    for address in ["tcp://127.0.0.1:0", "quic://127.0.0.1:0"] {
+        for threads in ["one", "several"] {
+            assert_eq!(soon(run(address, "calls", threads)).await, "", "{address}, {threads}");
         }
     }
 }

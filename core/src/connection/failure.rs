@@ -28,6 +28,15 @@ impl Connection {
         }
     }
 
+    /// Keeps the end of the connection from reporting the responses that were sent, although nothing has confirmed them.
+    ///
+    /// It is for a process that exits. A caller that misses its response gets an error.
+    pub fn excuse_sent_responses(&mut self) {
+        if let Phase::Open(streams) = &mut self.phase {
+            streams.excuse_sent_responses();
+        }
+    }
+
     /// Closes the connection at once, because a shutdown has reached its deadline.
     #[doc(hidden)]
     pub fn cut_off(&mut self, now: Instant) {

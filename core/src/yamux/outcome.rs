@@ -41,6 +41,8 @@ pub(crate) struct OutputState {
     pub(crate) gossip_tail: Option<u16>,
     /// Whether the application has opened the stream.
     pub(crate) is_own: bool,
+    /// Whether the peer has opened the stream. Set at the release.
+    pub(crate) is_response: bool,
 }
 
 /// Output that may not have arrived.

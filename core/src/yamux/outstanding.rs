@@ -137,12 +137,19 @@ impl Session {
         if self.pinger.is_answered(stream.confirming_ping) {
             return;
         }
-        let protocol = &stream.output_state.protocol;
-        let earlier = self.forgotten.as_slice().iter().filter(|(state, _)| state.protocol == *protocol);
+        let is_alike = |a: &OutputState, b: &OutputState| a.protocol == b.protocol && a.is_response == b.is_response;
+        let earlier = self.forgotten.as_slice().iter().filter(|(state, _)| is_alike(state, &stream.output_state));
         let ping = earlier.map(|(_, ping)| *ping).fold(stream.confirming_ping, Ord::max);
 
         let latest = (stream.output_state.take(), ping);
-        self.forgotten.push_latest(latest, MAX_FORGOTTEN, |(new, _), (old, _)| new.protocol == old.protocol);
+        self.forgotten.push_latest(latest, MAX_FORGOTTEN, |(new, _), (old, _)| is_alike(new, old));
+    }
+
+    /// Stops tracking the forgotten streams that the remote has opened.
+    pub(crate) fn excuse_forgotten_responses(&mut self) {
+        for kept in self.forgotten.take().into_iter().filter(|(state, _)| !state.is_response) {
+            self.forgotten.push(kept);
+        }
     }
 
     /// Takes the states of the forgotten streams whose data is unconfirmed.

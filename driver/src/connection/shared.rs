@@ -289,6 +289,15 @@ impl Shared {
         self.wake_task();
     }
 
+    /// Calls [`excuse_sent_responses`](septa_core::Connection::excuse_sent_responses).
+    pub(crate) fn excuse_sent_responses(self: &Arc<Self>) {
+        self.update(|inner| {
+            if let Ok(core) = inner.core() {
+                core.excuse_sent_responses();
+            }
+        });
+    }
+
     /// Ends the connection because a shutdown has reached its deadline.
     pub(crate) fn cut_off(self: &Arc<Self>) {
         let now = self.now();

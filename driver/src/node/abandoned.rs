@@ -72,6 +72,7 @@ impl NodeShared {
         self.with_lock(|state| state.losses.begin_shutdown());
         self.announce_closing(Closing::Runtime);
         for (id, connection) in &connections {
+            connection.excuse_sent_responses();
             connection.cut_off();
             let mut messages = Vec::new();
             self.fetch(*id, &mut messages);

@@ -198,6 +198,23 @@ impl Streams {
             || self.session.outstanding_of_released() != Outstanding::Nothing
     }
 
+    /// Stops tracking the output that has left on the streams that the peer has opened.
+    pub(in crate::connection) fn excuse_sent_responses(&mut self) {
+        let mut responses = self.session.released();
+        responses.retain(|id| self.session.output_state(*id).is_some_and(|state| state.is_response));
+        responses
+            .extend(self.entries.iter().filter(|(_, entry)| entry.purpose == Purpose::Expected).map(|(id, _)| *id));
+        for id in responses {
+            if self.session.outstanding(id, Purpose::Expected) != Outstanding::Unsent {
+                self.end_output(id, Outcome::Cancelled);
+            }
+        }
+
+        if let Some(session) = self.session.yamux_mut() {
+            session.excuse_forgotten_responses();
+        }
+    }
+
     /// Notes the losses of a stream that the application releases, or tells the peer of its own.
     pub(super) fn check_release(&mut self, id: StreamId, is_finished: bool) {
         if self.entries.get(&id).is_some_and(|entry| entry.has_unseen_rejection(id, &self.session)) {
@@ -217,6 +234,7 @@ impl Streams {
         if let Some(state) = self.session.output_state(id) {
             *state = entry.output.take();
             state.gossip_tail = entry.gossip_tail();
+            state.is_response = entry.purpose == Purpose::Expected;
         }
 
         // Only Septa is known to keep the request after a reset.
