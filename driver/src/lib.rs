@@ -86,6 +86,7 @@ pub mod storage;
 mod system_error;
 mod tasks;
 mod time;
+mod turns;
 #[cfg(feature = "gossip")]
 mod txt_lookup;
 mod waiters;

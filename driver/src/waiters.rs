@@ -83,10 +83,6 @@ impl Waiters {
         }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.wakers.is_empty()
-    }
-
     /// Moves all wakers to `woken`, to be woken when no lock is held.
     pub(crate) fn wake_into(&mut self, woken: &mut Woken) {
         // Usually no future waits, and even an empty map takes time to iterate and drop.

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    future::poll_fn,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::Poll,
 };
@@ -66,9 +67,9 @@ impl Registration {
     async fn flush_predecessors(&self, peer: PeerId) -> Result<(), Undelivered> {
         let predecessors: Vec<_> = lock(&self.registry).opened_before(&self.protocol, self.number).cloned().collect();
         for predecessor in predecessors {
-            let flush = predecessor.with(|closed| closed.flush(peer));
+            let (flush, turn) = predecessor.with(|closed| (closed.flush(peer), predecessor.reserve_turn()));
             let poll = |closed: &mut Machine| self.machine.without_waking(|own| own.poll_predecessor(closed, flush));
-            predecessor.wait(|closed| once_flushed(poll(closed), peer)).await?;
+            predecessor.wait_in_turn(turn, |closed| once_flushed(poll(closed), peer)).await?;
         }
 
         let mut registry = lock(&self.registry);
@@ -101,11 +102,16 @@ impl Flusher {
     pub(super) async fn flush(&self, peer: PeerId) -> Result<(), Undelivered> {
         let machine = &self.channel.machine;
         // Begun first, so that it does not cover the messages that are sent while it waits for the closed channels.
-        let flush = machine.with(|channel| channel.flush_for(&lock(&self.losses), peer));
+        // Flushes end in the order in which they begin, so that is their order in the line.
+        let (flush, turn) =
+            machine.with(|channel| (channel.flush_for(&lock(&self.losses), peer), machine.reserve_turn()));
         if self.channel.has_predecessors {
             self.channel.flush_predecessors(peer).await?;
         }
-        machine.wait(|channel| once_flushed(channel.poll_flush_for(&mut lock(&self.losses), flush), peer)).await
+
+        poll_fn(|cx| machine.poll_proceed(cx)).await;
+        let check = |channel: &mut Machine| once_flushed(channel.poll_flush_for(&mut lock(&self.losses), flush), peer);
+        machine.wait_in_turn(turn, check).await
     }
 }
 

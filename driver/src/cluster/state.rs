@@ -52,7 +52,7 @@ impl State {
             result = cluster.instance().flushed(flush);
             result.is_some()
         };
-        self.0.machine.until(is_decided).await;
+        self.0.machine.until_room("snapshots", is_decided).await;
         Ok(result.ok_or(Error::Closed)??)
     }
 

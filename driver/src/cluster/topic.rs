@@ -45,7 +45,8 @@ impl Topic {
             if let Some(result) = sent {
                 return Ok(result?);
             }
-            within(runtime, deadline, self.shared.machine.until(|cluster| cluster.instance().can_publish())).await;
+            let room = self.shared.machine.until_room("messages", |cluster| cluster.instance().can_publish());
+            within(runtime, deadline, room).await;
         }
     }
 

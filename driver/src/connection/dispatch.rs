@@ -7,7 +7,7 @@ use septa_core::{
 };
 
 use super::{
-    inner::{Inner, StreamState},
+    inner::{Inner, Line, StreamState},
     owner::{Owner, Report},
 };
 use crate::waiters::Woken;
@@ -134,7 +134,10 @@ impl Inner {
                 }
             }
             Event::Writable { id } => self.stream_event(id, |state| state.wake_writers(&mut effects.woken)),
-            Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
+            Event::OpenUnblocked => {
+                self.opening.wake_into(&mut effects.woken);
+                self.wake_line(Line::Open, effects);
+            }
             Event::Ready | Event::HandshakeReadable => self.phase.wake_into(&mut effects.woken),
             Event::Closed => self.ended(effects),
             _ => {}
@@ -206,7 +209,7 @@ impl Inner {
                 _ => {
                     self.inbound.push_back(id);
                     self.schedule.readied();
-                    self.accepting.wake_into(&mut effects.woken);
+                    self.wake_line(Line::Accept, effects);
                 }
             }
         }
@@ -219,8 +222,17 @@ impl Inner {
         }
     }
 
+    fn wake_line(&self, line: Line, effects: &mut Effects) {
+        if let Some(turns) = &self.turns {
+            turns.wake_line(&line, &mut effects.woken);
+        }
+    }
+
     fn wake_all(&mut self, effects: &mut Effects) {
-        for list in [&mut self.accepting, &mut self.opening, &mut self.phase] {
+        if let Some(turns) = &self.turns {
+            turns.wake_all(&mut effects.woken);
+        }
+        for list in [&mut self.opening, &mut self.phase] {
             list.wake_into(&mut effects.woken);
         }
         for state in self.streams.values_mut() {

@@ -12,7 +12,7 @@ use septa_core::{
     node::Path,
 };
 
-use super::{shared::Shared, stream::Stream};
+use super::{inner::Line, shared::Shared, stream::Stream};
 use crate::{error::OpenStreamError, lease::Lease};
 
 /// An open connection to an authenticated peer. Cheap to clone.
@@ -123,13 +123,10 @@ impl Connection {
     #[doc(alias = "accept_bi")]
     pub async fn accept_stream(&self) -> Result<Stream, CloseReason> {
         let shared = self.handle.shared();
-        let next = shared.wait(
-            |inner| &mut inner.accepting,
-            |inner| match inner.next_inbound() {
-                Some(id) => Some(Ok(id)),
-                None => inner.reason().map(Err),
-            },
-        );
+        let next = shared.wait_in_turn(Line::Accept, |inner| match inner.next_inbound() {
+            Some(id) => Some(Ok(id)),
+            None => inner.reason().map(Err),
+        });
         next.await.map(|id| self.stream(id))
     }
 
@@ -194,20 +191,17 @@ impl Connection {
 
 /// Opens a stream for the first of `protocols` that the peer supports, once the stream limit allows it.
 async fn open(shared: &Arc<Shared>, protocols: &[ProtocolId]) -> Result<StreamId, OpenStreamError> {
-    let id = shared.wait(
-        |inner| &mut inner.opening,
-        |inner| {
-            let now = shared.now();
-            let opened = match inner.core() {
-                Ok(core) => core.open(now, protocols),
-                Err(reason) => Err(OpenError::ConnectionLost(reason)),
-            };
-            match opened {
-                Err(OpenError::Blocked) => None,
-                opened => Some(opened),
-            }
-        },
-    );
+    let id = shared.wait_in_turn(Line::Open, |inner| {
+        let now = shared.now();
+        let opened = match inner.core() {
+            Ok(core) => core.open(now, protocols),
+            Err(reason) => Err(OpenError::ConnectionLost(reason)),
+        };
+        match opened {
+            Err(OpenError::Blocked) => None,
+            opened => Some(opened),
+        }
+    });
     Ok(id.await?)
 }
 

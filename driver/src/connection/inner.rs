@@ -17,7 +17,10 @@ use super::{
     schedule::{Demand, Schedule},
     services::Served,
 };
-use crate::waiters::{Waiters, Woken, set_waker};
+use crate::{
+    turns::Turns,
+    waiters::{Waiters, Woken, set_waker},
+};
 
 /// The state that the connection's lock guards: the core, the tasks that wait for it, and pending work.
 pub(crate) struct Inner {
@@ -46,13 +49,20 @@ pub(crate) struct Inner {
     pub(super) served: Option<Box<Served>>,
     /// The services were used since the last dispatch.
     pub(super) has_served: bool,
-    /// Tasks that wait for an inbound stream.
-    pub(crate) accepting: Waiters,
-    /// Tasks that wait until a stream can be opened.
+    /// Tasks that wait for a stream. Created on first use.
+    pub(super) turns: Option<Turns<Line>>,
+    /// Tasks that watch the stream limit.
     pub(crate) opening: Waiters,
     /// Tasks that wait for the connection to open, to be ready or to end, for a handshake message, or for a result of
     /// the services. These events are rare, so they share one list to keep idle connections small.
     pub(crate) phase: Waiters,
+}
+
+/// What the tasks of the application compete for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Line {
+    Accept,
+    Open,
 }
 
 /// Notifications of a connection to its node, which fetches the messages.
@@ -118,7 +128,7 @@ impl Inner {
             inbound: VecDeque::new(),
             served: None,
             has_served: false,
-            accepting: Waiters::default(),
+            turns: None,
             opening: Waiters::default(),
             phase: Waiters::default(),
         }

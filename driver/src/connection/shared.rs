@@ -12,7 +12,7 @@ use septa_core::{Connection as Core, Instant, Role, connection::TRANSMIT_BUFFER,
 
 use super::{
     dispatch::Effects,
-    inner::Inner,
+    inner::{Inner, Line},
     output::Output,
     owner::Owner,
     port::Port,
@@ -25,6 +25,7 @@ use super::{
 use crate::{
     runtime::{Runtime, SocketWriter},
     tasks::Tasks,
+    turns::Turns,
     waiters::{Waiters, Woken},
 };
 
@@ -234,6 +235,33 @@ impl Shared {
                 Some(result) => Poll::Ready(result),
                 None => {
                     list(inner).wait(&mut waiting.key, cx.waker());
+                    Poll::Pending
+                }
+            })
+        })
+        .await
+    }
+
+    /// Works like [`wait`](Self::wait), for tasks that compete for streams. They are woken in turn.
+    pub(super) async fn wait_in_turn<T>(
+        self: &Arc<Self>,
+        line: Line,
+        mut check: impl FnMut(&mut Inner) -> Option<T>,
+    ) -> T {
+        let new_turns = || Turns::new(&self.tasks.runtime);
+        let first =
+            self.update_and_wake(|inner| check(inner).ok_or_else(|| inner.turns.get_or_insert_with(new_turns).clone()));
+        let turns = match first {
+            Ok(result) => return result,
+            Err(turns) => turns,
+        };
+
+        let mut turn = turns.turn();
+        std::future::poll_fn(|cx: &mut Context<'_>| {
+            self.update_and_wake(|inner| match check(inner) {
+                Some(result) => Poll::Ready(result),
+                None => {
+                    turn.wait(line, cx.waker());
                     Poll::Pending
                 }
             })

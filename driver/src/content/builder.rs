@@ -124,7 +124,7 @@ impl ContentBuilder {
 
         let _call = node.begin_call(PROTOCOL).map_err(|_| AcceptError::ShutDown)?;
         let runtime = node.runtime().clone();
-        let table = Table::default();
+        let table = Table::new(&runtime);
         let for_store = volume.clone();
         let has_group = group.is_some();
         let open = move || store.map(|path| Store::open(for_store, &path, has_group)).transpose();

@@ -11,6 +11,7 @@ use super::{
     files::Held,
     info::Info,
     shared::{Delivery, Shared},
+    table::Line,
 };
 use crate::dht::Dht;
 
@@ -177,7 +178,7 @@ impl Content {
     /// # Errors
     /// The node was shut down first.
     pub async fn lost(&self, id: ContentId) -> Result<(), ContentError> {
-        let lost = self.shared().table.wait(|state| match state.held(id) {
+        let lost = self.shared().table.wait(Line::Lost(id), |state| match state.held(id) {
             Some(_) => state.is_closed.then_some(Err(ContentError::Closed)),
             None => Some(Ok(())),
         });
@@ -208,7 +209,7 @@ impl Content {
     /// Stops serving, ends all calls with [`ContentError::Closed`], and waits until the store can be opened again.
     pub async fn shutdown(&self) {
         self.shared().machine.stop().await;
-        self.shared().table.wait(|state| (state.blocking == 0).then_some(())).await;
+        self.shared().table.wait(Line::Idle, |state| (state.blocking == 0).then_some(())).await;
     }
 }
 

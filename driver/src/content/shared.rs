@@ -16,7 +16,7 @@ use septa_mesh::{content::Transfers, hash::Layout};
 use super::{
     error::{ContentError, Result},
     files::{Files, Store, Volume},
-    table::{State, Table},
+    table::{Line, State, Table},
 };
 use crate::{
     blocking::Blocking,
@@ -156,7 +156,7 @@ impl Drop for Busy {
         while let Some(store) = table.with(|state| {
             state.blocking -= 1;
             if state.is_closed {
-                state.notify();
+                state.notify(Line::Idle);
             }
             let store = state.take_idle_store()?;
             state.blocking += 1;

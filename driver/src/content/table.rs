@@ -22,14 +22,29 @@ use super::{
 };
 use crate::{
     dht::{Dht, Key},
-    waiters::{Waiters, Woken},
+    runtime::Runtime,
+    turns::Turns,
+    waiters::Woken,
 };
 
 /// It can be locked while the machine is, never the other way round. Dropping a [`Claim`] locks it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Table(Arc<Mutex<State>>);
 
-#[derive(Default)]
+/// What a call waits for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Line {
+    /// The end of another call's claim.
+    Claim(ContentId),
+    /// A slot for fetching.
+    Slot,
+    /// The content, which makes a slot unnecessary.
+    Held(ContentId),
+    Lost(ContentId),
+    /// The end of the blocking work.
+    Idle,
+}
+
 pub(super) struct State {
     pub(super) in_memory: BTreeMap<ContentId, Arc<Held>>,
     pub(super) on_disk: BTreeMap<ContentId, Arc<Held>>,
@@ -45,7 +60,7 @@ pub(super) struct State {
     pub(super) store: Option<Arc<Store>>,
     pub(super) dht: Option<Dht>,
     pub(super) is_closed: bool,
-    waiters: Waiters,
+    turns: Turns<Line>,
     pub(super) woken: Woken,
 }
 
@@ -67,6 +82,24 @@ pub(super) struct Writing {
 }
 
 impl Table {
+    pub(super) fn new(runtime: &Arc<dyn Runtime>) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            in_memory: BTreeMap::new(),
+            on_disk: BTreeMap::new(),
+            by_path: BTreeMap::new(),
+            fetching: BTreeMap::new(),
+            usage: Usage::default(),
+            claimed: BTreeSet::new(),
+            free_slots: 0,
+            blocking: 0,
+            store: None,
+            dht: None,
+            is_closed: false,
+            turns: Turns::new(runtime),
+            woken: Woken::default(),
+        })))
+    }
+
     pub(super) fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let (result, woken) = self.without_waking(change);
         woken.wake();
@@ -78,13 +111,14 @@ impl Table {
         (change(&mut state), mem::take(&mut state.woken))
     }
 
-    /// Waits until `take` returns something. It is called again after each [`State::notify`].
-    pub(super) async fn wait<T>(&self, mut take: impl FnMut(&mut State) -> Option<T>) -> T {
-        let mut waiting = Waiting { table: self, key: None };
+    /// Waits until `take` returns something. It is called again when it is its turn in `line`.
+    pub(super) async fn wait<T>(&self, line: Line, mut take: impl FnMut(&mut State) -> Option<T>) -> T {
+        let turns = self.with(|state| state.turns.clone());
+        let mut turn = turns.turn();
         poll_fn(|cx| {
             self.with(|state| {
                 let Some(taken) = take(state) else {
-                    state.waiters.wait(&mut waiting.key, cx.waker());
+                    turn.wait(line, cx.waker());
                     return Poll::Pending;
                 };
                 Poll::Ready(taken)
@@ -95,12 +129,27 @@ impl Table {
 
     /// Waits for other calls on `id`. A fetch of content that is not held also waits for a slot.
     pub(super) async fn claim(&self, id: ContentId, is_fetch: bool) -> Result<Claim> {
-        self.wait(|state| {
-            if state.is_closed {
-                return Some(Err(ContentError::Closed));
-            }
-            let has_slot = is_fetch && state.held(id).is_none();
-            self.try_claim(state, id, has_slot).map(Ok)
+        let turns = self.with(|state| state.turns.clone());
+        let mut turn = turns.turn();
+        let mut for_content = turns.turn();
+        poll_fn(|cx| {
+            self.with(|state| {
+                if state.is_closed {
+                    return Poll::Ready(Err(ContentError::Closed));
+                }
+                let has_slot = is_fetch && state.held(id).is_none();
+                if let Some(claim) = self.try_claim(state, id, has_slot) {
+                    return Poll::Ready(Ok(claim));
+                }
+
+                if state.claimed.contains(&id) {
+                    turn.wait(Line::Claim(id), cx.waker());
+                } else {
+                    turn.wait(Line::Slot, cx.waker());
+                    for_content.wait(Line::Held(id), cx.waker());
+                }
+                Poll::Pending
+            })
         })
         .await
     }
@@ -118,7 +167,7 @@ impl Table {
     pub(super) fn close(&self) {
         drop(self.with(|state| {
             state.is_closed = true;
-            state.notify();
+            state.turns.wake_all(&mut state.woken);
             for writing in state.fetching.values() {
                 writing.download.end(&mut state.woken, Err(ContentError::Closed));
             }
@@ -131,8 +180,12 @@ impl Table {
 }
 
 impl State {
-    pub(super) fn notify(&mut self) {
-        self.waiters.wake_into(&mut self.woken);
+    pub(super) fn notify(&mut self, line: Line) {
+        self.turns.wake_line(&line, &mut self.woken);
+    }
+
+    fn notify_watchers(&mut self, id: ContentId) {
+        self.notify(if self.held(id).is_some() { Line::Held(id) } else { Line::Lost(id) });
     }
 
     pub(super) fn take_idle_store(&mut self) -> Option<Arc<Store>> {
@@ -177,7 +230,7 @@ impl State {
             None if !self.fetching.contains_key(&id) => machine.remove(&id),
             _ => {}
         }
-        self.notify();
+        self.notify_watchers(id);
     }
 
     /// Tells the DHT about content that was added in place. Publications are found through their registry.
@@ -214,20 +267,12 @@ impl Drop for Claim {
     fn drop(&mut self) {
         self.table.with(|state| {
             state.claimed.remove(&self.id);
-            state.free_slots += usize::from(self.has_slot);
-            state.notify();
+            state.notify_watchers(self.id);
+            state.notify(Line::Claim(self.id));
+            if self.has_slot {
+                state.free_slots += 1;
+                state.notify(Line::Slot);
+            }
         });
-    }
-}
-
-/// A future's entry among the waiters.
-struct Waiting<'a> {
-    table: &'a Table,
-    key: Option<u64>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.table.with(|state| state.waiters.forget(self.key));
     }
 }

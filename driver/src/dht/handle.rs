@@ -181,8 +181,8 @@ impl Dht {
         let _call = call.transpose().map_err(|_| Error::Closed)?;
 
         let id = loop {
-            self.running.until(Kademlia::can_query).await.then_some(()).ok_or(Error::Closed)?;
-            let register = |id: &QueryId| _ = self.results.lock().insert(*id, Collected::default());
+            self.running.until_room("queries", Kademlia::can_query).await.then_some(()).ok_or(Error::Closed)?;
+            let register = |id: &QueryId| _ = self.results.lock().queries.insert(*id, Collected::default());
             match self.running.with(|machine, now| start(machine, now).inspect(register)) {
                 // Another caller has taken the place.
                 Err(Error::Limit(kad::Error::TooManyQueries)) => {}
@@ -190,9 +190,7 @@ impl Dht {
             }
         };
         let _cancel = CancelOnDrop { dht: self, id };
-        self.running.until(|_| self.results.lock().get(&id).is_some_and(|query| query.outcome.is_finished())).await;
-        let collected = self.results.lock().remove(&id);
-        Ok(collected.unwrap_or_default())
+        Ok(self.results.take(id).await)
     }
 }
 
@@ -204,6 +202,6 @@ struct CancelOnDrop<'a> {
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         self.dht.running.with(|machine, _| machine.cancel(self.id));
-        self.dht.results.lock().remove(&self.id);
+        self.dht.results.lock().queries.remove(&self.id);
     }
 }

@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     ops::{ControlFlow, Deref},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll, Waker},
+    task::{Context, Poll},
 };
 
 use septa_core::{
@@ -24,13 +24,14 @@ use crate::{
     connection::{Cork, Stream},
     node::{Closing, Node},
     runtime::Runtime,
-    waiters::{Waiters, Woken},
+    turns::{Turn, Turns},
+    waiters::Woken,
 };
 
 /// A machine whose events wake the futures of its handles.
 pub(crate) trait Handled: Runnable<AsUnmanaged, Event: Send> + Send + 'static {
     /// What a future waits for.
-    type Interest: Copy + Ord + Send;
+    type Interest: Copy + Ord + Send + 'static;
 
     fn sort(event: &Self::Event) -> Effect<Self::Interest>;
     fn close(&mut self);
@@ -50,6 +51,7 @@ pub(crate) trait Handled: Runnable<AsUnmanaged, Event: Send> + Send + 'static {
 /// What an event means to the futures.
 pub(crate) enum Effect<I> {
     None,
+    /// Wakes the futures with this interest in turn.
     Wakes(I),
     /// Wakes, and is kept for [`Handle::take_event`].
     Completes(I),
@@ -73,13 +75,12 @@ struct Futures<M: Handled>(Arc<Callers<M>>);
 struct Callers<M: Handled> {
     /// Locked only while the machine is, or alone. Bounded by the futures that exist: each removes its entries.
     waiting: Mutex<Waiting<M>>,
+    turns: Turns<M::Interest>,
     /// The calls since the last turn of the machine's task.
     budget: Budget,
 }
 
 struct Waiting<M: Handled> {
-    wakers: BTreeMap<M::Interest, Waiters>,
-    last_key: u64,
     events: BTreeMap<M::Interest, M::Event>,
     /// Every future was woken because the machine is closed.
     knows_close: bool,
@@ -89,14 +90,9 @@ struct Waiting<M: Handled> {
 impl<M: Handled> Owner<M> {
     /// Serves the protocol of the machine, and runs it in a task called `name`.
     pub(crate) fn run(node: &Node, name: &str, machine: M) -> Result<Self, AcceptError> {
-        let waiting = Waiting {
-            wakers: BTreeMap::new(),
-            last_key: 0,
-            events: BTreeMap::new(),
-            knows_close: false,
-            has_ended: false,
-        };
-        let futures = Futures(Arc::new(Callers { waiting: Mutex::new(waiting), budget: Budget::default() }));
+        let waiting = Mutex::new(Waiting { events: BTreeMap::new(), knows_close: false, has_ended: false });
+        let turns = Turns::new(node.runtime());
+        let futures = Futures(Arc::new(Callers { waiting, turns, budget: Budget::default() }));
         let shared = Task::spawn(node, name, Carrier::new(machine), Some(Box::new(Futures(futures.0.clone()))))?;
         let handle = Handle { shared, futures };
         let hooked = handle.clone();
@@ -240,20 +236,31 @@ impl<M: Handled> Handle<M> {
 
     /// Works like [`wait`](Self::wait), but the first poll always calls `check`.
     #[inline]
-    pub(crate) async fn wait_unconstrained<T>(&self, mut check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
-        let mut entry = Entry { futures: &self.futures, registered: None };
-        poll_fn(|cx| {
+    pub(crate) async fn wait_unconstrained<T>(&self, check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
+        self.wait_in_turn(self.futures.0.turns.turn(), check).await
+    }
+
+    /// Returns a place for [`wait_in_turn`](Self::wait_in_turn) that ranks before all later ones.
+    pub(crate) fn reserve_turn(&self) -> Turn<'_, M::Interest> {
+        self.futures.0.turns.reserve()
+    }
+
+    /// Works like [`wait_unconstrained`](Self::wait_unconstrained), at a given place in the line.
+    #[inline]
+    pub(crate) fn wait_in_turn<'a, T>(
+        &'a self,
+        mut turn: Turn<'a, M::Interest>,
+        mut check: impl FnMut(&mut M) -> Result<T, M::Interest>,
+    ) -> impl Future<Output = T> {
+        poll_fn(move |cx| {
             self.with(|machine| match check(machine) {
                 Ok(result) => Poll::Ready(result),
                 Err(interest) => {
-                    let waiting = &mut *self.futures.lock();
-                    waiting.forget(entry.registered);
-                    entry.registered = Some(waiting.register(interest, cx.waker()));
+                    turn.wait(interest, cx.waker());
                     Poll::Pending
                 }
             })
         })
-        .await
     }
 
     /// Waits for the event that [completes](Effect::Completes) an interest, without taking the machine's lock.
@@ -262,12 +269,11 @@ impl<M: Handled> Handle<M> {
     pub(crate) async fn completion(&self, interest: M::Interest) -> M::Event {
         poll_fn(|cx| self.poll_proceed(cx)).await;
 
-        let mut entry = Entry { futures: &self.futures, registered: None };
+        let mut turn = self.futures.0.turns.turn();
         poll_fn(|cx| {
             let mut waiting = self.futures.lock();
-            waiting.forget(entry.registered.take());
             let Some(event) = waiting.events.remove(&interest) else {
-                entry.registered = Some(waiting.register(interest, cx.waker()));
+                turn.wait(interest, cx.waker());
                 return Poll::Pending;
             };
             Poll::Ready(event)
@@ -326,7 +332,7 @@ impl<M: Handled> Futures<M> {
     #[inline]
     fn dispatch(&self, carrier: &mut Carrier<M>, woken: &mut Woken) -> bool {
         let first = next_event(carrier);
-        (first.is_some() || carrier.machine().is_closed()) && self.lock().dispatch(first, carrier, woken)
+        (first.is_some() || carrier.machine().is_closed()) && self.lock().dispatch(first, carrier, &self.0.turns, woken)
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting<M>> {
@@ -341,11 +347,17 @@ fn next_event<M: Handled>(carrier: &mut Carrier<M>) -> Option<M::Event> {
 
 impl<M: Handled> Waiting<M> {
     #[inline(never)]
-    fn dispatch(&mut self, first: Option<M::Event>, carrier: &mut Carrier<M>, woken: &mut Woken) -> bool {
+    fn dispatch(
+        &mut self,
+        first: Option<M::Event>,
+        carrier: &mut Carrier<M>,
+        turns: &Turns<M::Interest>,
+        woken: &mut Woken,
+    ) -> bool {
         for event in std::iter::successors(first, |_| next_event(carrier)) {
             let effect = M::sort(&event);
             if let Effect::Wakes(interest) | Effect::Completes(interest) = effect {
-                self.wakers.remove(&interest).unwrap_or_default().wake_into(woken);
+                turns.wake_line(&interest, woken);
             }
             match effect {
                 Effect::Completes(interest) => _ = self.events.insert(interest, event),
@@ -356,27 +368,9 @@ impl<M: Handled> Waiting<M> {
 
         if carrier.machine().is_closed() && (!self.knows_close || self.has_ended) {
             self.knows_close = true;
-            for mut waiters in std::mem::take(&mut self.wakers).into_values() {
-                waiters.wake_into(woken);
-            }
+            turns.wake_all(woken);
         }
         self.has_ended
-    }
-
-    /// Returns the entry to [forget](Self::forget).
-    fn register(&mut self, interest: M::Interest, waker: &Waker) -> (M::Interest, u64) {
-        self.last_key += 1;
-        self.wakers.entry(interest).or_default().wait(&mut Some(self.last_key), waker);
-        (interest, self.last_key)
-    }
-
-    fn forget(&mut self, registered: Option<(M::Interest, u64)>) {
-        let Some((interest, key)) = registered else { return };
-        let Some(waiters) = self.wakers.get_mut(&interest) else { return };
-        waiters.forget(Some(key));
-        if waiters.is_empty() {
-            self.wakers.remove(&interest);
-        }
     }
 }
 
@@ -393,20 +387,5 @@ impl<M: Handled> Observer<M> for Futures<M> {
         carrier.machine_mut().abandon();
         self.lock().has_ended = true;
         self.dispatch(carrier, woken);
-    }
-}
-
-/// A future's entry among those that wait.
-struct Entry<'a, M: Handled> {
-    futures: &'a Futures<M>,
-    registered: Option<(M::Interest, u64)>,
-}
-
-impl<M: Handled> Drop for Entry<'_, M> {
-    #[inline]
-    fn drop(&mut self) {
-        if self.registered.is_some() {
-            self.futures.lock().forget(self.registered);
-        }
     }
 }

@@ -24,7 +24,7 @@ use crate::{
 };
 pub(crate) use handle::{Effect, Handle, Handled, Owner as HandleOwner};
 pub(crate) use observer::Observer;
-use task::{Shared, State, Task};
+use task::{Line, Shared, State, Task};
 use wakeups::Source;
 
 /// # Protocols as state machines
@@ -110,14 +110,22 @@ impl<M: Protocol> Running<M> {
     ///
     /// It is checked after each batch of input, so it can miss a state that does not last.
     pub async fn until(&self, mut condition: impl FnMut(&M) -> bool) -> bool {
-        self.wait(|state| condition(state.carrier.machine()).then_some(())).await.is_some()
+        self.wait(None, |state| condition(state.carrier.machine()).then_some(())).await.is_some()
+    }
+
+    /// Works like [`until`](Self::until), for callers that compete for room in a `queue`. They are woken in turn.
+    #[cfg(any(feature = "cluster", feature = "dht", feature = "gossip"))]
+    pub(crate) async fn until_room(&self, queue: &str, mut has_room: impl FnMut(&M) -> bool) -> bool {
+        self.wait(Some(Line::Room(queue.into())), |state| has_room(state.carrier.machine()).then_some(()))
+            .await
+            .is_some()
     }
 
     /// Works like [`until`](Self::until), and also waits until the carrier [is flushed](Carrier::is_flushed).
     pub async fn until_flushed(&self, mut condition: impl FnMut(&M) -> bool) -> bool {
         let is_done =
             |state: &mut State<M>| (condition(state.carrier.machine()) && state.carrier.is_flushed()).then_some(());
-        self.wait(is_done).await.is_some()
+        self.wait(None, is_done).await.is_some()
     }
 
     /// Writes what the streams take at once, without waiting for the machine's task.
@@ -140,7 +148,7 @@ impl<M: Protocol> Running<M> {
     ///
     /// Each event goes to one caller. While [`Limits::max_events`] wait, the machine receives no messages.
     pub async fn next(&self) -> Option<M::Event> {
-        let event = self.wait(|State { carrier, transport, .. }| {
+        let event = self.wait(Some(Line::Event), |State { carrier, transport, .. }| {
             // Without a task, nothing else takes the events for which the carrier had no room.
             carrier.poll_event().or_else(|| transport.is_none().then(|| carrier.machine_mut().poll_event())?)
         });
@@ -152,7 +160,7 @@ impl<M: Protocol> Running<M> {
     /// See [`Carrier::stop`]. Dropping the future does not undo it.
     pub async fn stop(&self) {
         self.owner.stop();
-        self.wait(|_| None::<()>).await;
+        self.wait(None, |_| None::<()>).await;
     }
 
     /// Stops the machine for all handles without waiting.
@@ -162,15 +170,21 @@ impl<M: Protocol> Running<M> {
     }
 
     /// Waits until `take` returns something. `None` if the task has ended first.
-    async fn wait<T>(&self, mut take: impl FnMut(&mut State<M>) -> Option<T>) -> Option<T> {
+    ///
+    /// Without a `line`, the future is woken after each turn of the task.
+    async fn wait<T>(&self, line: Option<Line>, mut take: impl FnMut(&mut State<M>) -> Option<T>) -> Option<T> {
         let shared = &*self.owner.0;
         let mut waiting = Waiting { shared, key: None };
+        let mut turn = shared.turns.turn();
         poll_fn(|cx| {
             let mut state = shared.lock();
             let was_full = state.carrier.is_full();
             let taken = take(&mut state);
             if taken.is_none() && state.transport.is_some() {
-                state.waiters.wait(&mut waiting.key, cx.waker());
+                match &line {
+                    Some(line) => turn.wait(line.clone(), cx.waker()),
+                    None => state.waiters.wait(&mut waiting.key, cx.waker()),
+                }
                 return Poll::Pending;
             }
             state.waiters.forget(waiting.key.take());
@@ -199,7 +213,7 @@ impl<M: Dialogue> Running<M> {
     ///
     /// `None` once the machine has stopped, which resets the streams that were not taken.
     pub async fn next_stream(&self) -> Option<Handover<Stream>> {
-        self.wait(State::take_stream).await
+        self.wait(Some(Line::Stream), State::take_stream).await
     }
 
     /// Returns a stream that has been handed over, if one waits.

@@ -22,6 +22,7 @@ use crate::{
     metrics::{self, Metrics, Sources},
     node::{Closing, ClosingHook, EventFilter, IncomingStreams, Node, Participant, Stage, Subscription, Work},
     runtime::{Runtime, Timer},
+    turns::Turns,
     waiters::{Waiters, Woken},
 };
 
@@ -35,6 +36,18 @@ pub(super) struct Shared<M: Protocol> {
     state: Mutex<State<M>>,
     pub(super) wakeups: Wakeups,
     pub(super) runtime: Arc<dyn Runtime>,
+    /// The futures that compete with each other. Each turn of the task lets their lines move.
+    pub(super) turns: Turns<Line>,
+}
+
+/// What the futures of a machine compete for.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Line {
+    Event,
+    Stream,
+    /// Room for a call, in the queue with this name.
+    #[cfg(any(feature = "cluster", feature = "dht", feature = "gossip"))]
+    Room(Arc<str>),
 }
 
 pub(super) struct State<M: Protocol> {
@@ -164,7 +177,8 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
             work: None,
             guard: None,
         });
-        let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
+        let shared =
+            Arc::new(Shared { state, wakeups, runtime: node.runtime().clone(), turns: Turns::new(node.runtime()) });
         node.extension::<Sources>().add(&shared);
 
         let timer = node.runtime().timer();
@@ -265,6 +279,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         *wakes_at = if is_busy { Instant::EPOCH } else { deadline.unwrap_or(Instant::NEVER) };
 
         waiters.wake_into(&mut woken);
+        shared.turns.wake_lines(&mut woken);
         if state.are_calls_awaited {
             state.update_work();
         }
@@ -349,6 +364,7 @@ impl<M: Protocol> Drop for Task<M> {
         state.closing_hook = None;
         state.work = None;
         state.waiters.wake_into(&mut woken);
+        self.shared.turns.wake_all(&mut woken);
         drop(state);
         drop(transport);
         drop(guard);

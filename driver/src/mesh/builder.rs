@@ -112,7 +112,7 @@ impl MeshBuilder {
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
         let mesh = topics::Mesh::new(Gate::new(choices.apply(gossip)?, group.clone())?);
-        let mailboxes = Mailboxes::new();
+        let mailboxes = Mailboxes::new(node.runtime());
         let machine = node.run_observed(mesh, Some(Box::new(Dispatcher(mailboxes.clone()))))?;
         let discovery = Discovery::start(&node, discovery, group)?;
         Ok(Mesh::new(node, machine, mailboxes, discovery))

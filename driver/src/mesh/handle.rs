@@ -108,10 +108,10 @@ impl Mesh {
                 result => return result,
             }
 
-            if !machine
-                .until(|mesh| mesh.is_leaving() || mesh.is_closed() || mesh.gossip().can_publish(topic, data.len()))
-                .await
-            {
+            let has_room = |mesh: &topics::Mesh| {
+                mesh.is_leaving() || mesh.is_closed() || mesh.gossip().can_publish(topic, data.len())
+            };
+            if !machine.until_room(topic, has_room).await {
                 return Err(PublishError::Closed);
             }
         }

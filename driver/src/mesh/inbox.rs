@@ -2,25 +2,22 @@
 
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::Poll,
 };
 
 use septa_mesh::topics::{Queue, RecvError};
 
-use crate::waiters::{Waiters, Woken};
+use crate::{runtime::Runtime, turns::Turns, waiters::Woken};
 
-pub(crate) struct Inbox<T>(Mutex<(Queue<T>, Waiters)>);
-
-impl<T> From<Queue<T>> for Inbox<T> {
-    fn from(queue: Queue<T>) -> Self {
-        Self(Mutex::new((queue, Waiters::default())))
-    }
+pub(crate) struct Inbox<T> {
+    queue: Mutex<Queue<T>>,
+    readers: Turns<()>,
 }
 
 impl<T> Inbox<T> {
-    pub(crate) fn new(max_items: usize, max_bytes: usize) -> Self {
-        Queue::new(max_items, max_bytes).into()
+    pub(crate) fn new(runtime: &Arc<dyn Runtime>, queue: Queue<T>) -> Self {
+        Self { queue: Mutex::new(queue), readers: Turns::new(runtime) }
     }
 
     #[cfg(feature = "packages")]
@@ -32,24 +29,30 @@ impl<T> Inbox<T> {
 
     pub(crate) fn close(&self) {
         let mut woken = Woken::default();
-        self.change(&mut woken, Queue::close);
+        self.close_into(&mut woken);
         woken.wake();
     }
 
+    /// Closes the queue, and adds its readers to `woken`.
+    pub(super) fn close_into(&self, woken: &mut Woken) {
+        self.lock().close();
+        self.readers.wake_all(woken);
+    }
+
     pub(crate) fn dropped(&self) -> u64 {
-        self.lock().0.dropped()
+        self.lock().dropped()
     }
 
     pub(crate) fn try_recv(&self) -> Result<Option<T>, RecvError> {
-        self.lock().0.try_next()
+        self.lock().try_next()
     }
 
     pub(crate) async fn recv(&self) -> Result<T, RecvError> {
-        let mut reader = Reader { inbox: self, key: None };
+        let mut turn = self.readers.turn();
         poll_fn(|cx| {
-            let (queue, readers) = &mut *self.lock();
+            let mut queue = self.lock();
             let Some(result) = queue.try_next().transpose() else {
-                readers.wait(&mut reader.key, cx.waker());
+                turn.wait((), cx.waker());
                 return Poll::Pending;
             };
             Poll::Ready(result)
@@ -67,28 +70,13 @@ impl<T> Inbox<T> {
         }
     }
 
-    /// Changes the queue, and adds its readers to `woken`.
+    /// Changes the queue, and adds the reader whose turn it is to `woken`.
     pub(super) fn change(&self, woken: &mut Woken, change: impl FnOnce(&mut Queue<T>)) {
-        let (queue, readers) = &mut *self.lock();
-        change(queue);
-        readers.wake_into(woken);
+        change(&mut self.lock());
+        self.readers.wake_line(&(), woken);
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, (Queue<T>, Waiters)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A future's entry among the readers.
-struct Reader<'a, T> {
-    inbox: &'a Inbox<T>,
-    key: Option<u64>,
-}
-
-impl<T> Drop for Reader<'_, T> {
-    fn drop(&mut self) {
-        if self.key.is_some() {
-            self.inbox.lock().1.forget(self.key);
-        }
+    pub(super) fn lock(&self) -> MutexGuard<'_, Queue<T>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

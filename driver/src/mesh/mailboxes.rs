@@ -18,6 +18,7 @@ use crate::{
     machine::Observer,
     metrics::{Metrics, Source},
     node::Node,
+    runtime::Runtime,
     waiters::Woken,
 };
 
@@ -42,11 +43,11 @@ pub(super) struct Joined {
 }
 
 impl Mailboxes {
-    pub(super) fn new() -> Arc<Self> {
+    pub(super) fn new(runtime: &Arc<dyn Runtime>) -> Arc<Self> {
         Arc::new(Self {
             notices: Mutex::default(),
-            notice_signal: Inbox::new(1, 0),
-            ended: Inbox::new(0, 0),
+            notice_signal: Inbox::new(runtime, Queue::new(1, 0)),
+            ended: Inbox::new(runtime, Queue::new(0, 0)),
             topics: Mutex::default(),
         })
     }
@@ -82,7 +83,7 @@ impl Mailboxes {
     /// Drops the unread messages of banned peers.
     pub(super) fn drop_banned(&self, node: &Node) {
         for joined in self.topics().values() {
-            node.with_core(|core| joined.messages.lock().0.drop_banned(core));
+            node.with_core(|core| joined.messages.lock().drop_banned(core));
         }
     }
 
@@ -92,10 +93,10 @@ impl Mailboxes {
         mesh.close(now);
         for (name, joined) in mem::take(&mut *self.topics()) {
             joined.deliver(mesh, &name, &mut woken);
-            joined.messages.change(&mut woken, Queue::close);
-            joined.calls.change(&mut woken, Queue::close);
+            joined.messages.close_into(&mut woken);
+            joined.calls.close_into(&mut woken);
         }
-        self.notice_signal.change(&mut woken, Queue::close);
+        self.notice_signal.close_into(&mut woken);
         woken
     }
 }
@@ -103,7 +104,7 @@ impl Mailboxes {
 impl Source for Mailboxes {
     fn collect(&self, metrics: &mut Metrics) {
         for (name, joined) in self.topics().iter() {
-            joined.messages.lock().0.collect_metrics(name, metrics);
+            joined.messages.lock().collect_metrics(name, metrics);
         }
     }
 }

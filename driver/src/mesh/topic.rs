@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use septa_core::PeerId;
-use septa_mesh::topics::{Closed, Diagnosis, Message, PeerChange, PublishError, RecvError, SubscribeError};
+use septa_mesh::topics::{Closed, Diagnosis, Message, PeerChange, PublishError, Queue, RecvError, SubscribeError};
 
 use super::{handle::Mesh, inbox::Inbox, mailboxes::Joined, options::TopicOptions, validation::Validation};
 use crate::budget::Budget;
@@ -24,7 +24,9 @@ impl Mesh {
     pub fn subscribe_with(&self, name: &str, options: TopicOptions) -> Result<Topic, SubscribeError> {
         let owner = &self.0;
         let name = Arc::<str>::from(name);
-        let joined = Arc::new(Joined { messages: options.pure.queue().into(), calls: Inbox::new(usize::MAX, 0) });
+        let messages = Inbox::new(owner.node.runtime(), options.pure.queue());
+        let calls = Inbox::new(owner.node.runtime(), Queue::new(usize::MAX, 0));
+        let joined = Arc::new(Joined { messages, calls });
 
         owner.machine.with(|mesh, now| {
             // The mailbox has the limits. The machine's queue is emptied into it after each turn.

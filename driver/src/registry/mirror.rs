@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use septa_mesh::registry::{Catalogue, Release};
+use septa_mesh::{
+    registry::{Catalogue, Release},
+    topics::Queue,
+};
 
 use super::{notice::Notice, shared::Shared};
 use crate::{content::ContentError, mesh::inbox::Inbox, tasks::yield_now};
@@ -33,7 +36,7 @@ struct Job {
 }
 
 pub(super) fn start(shared: &Arc<Shared>, restored: usize) {
-    let failed = Inbox::new(usize::MAX, 0);
+    let failed = Inbox::new(shared.node.runtime(), Queue::new(usize::MAX, 0));
     let mirror =
         Arc::new(Mirror { shared: shared.clone(), restored, untried: Mutex::default(), failed, full: Once::new() });
     for _ in 0..WORKERS {

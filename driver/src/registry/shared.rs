@@ -12,7 +12,10 @@ use std::{
 };
 
 use septa_core::{Instant, PeerId, ProtocolId, group::Gate, machine::Protocol};
-use septa_mesh::registry::{Access, Follower, Release};
+use septa_mesh::{
+    registry::{Access, Follower, Release},
+    topics::Queue,
+};
 
 use super::{error::RegistryError, notice::Notice, store::Store};
 use crate::{
@@ -54,9 +57,10 @@ impl Shared {
         machine: Running<Gate<Follower>>,
         store: Store,
     ) -> Arc<Self> {
-        let notices = Inbox::new(MAX_QUEUED, 0);
-        let sought = Inbox::new(MAX_QUEUED, 0);
-        let [lonely, stopped, ended] = [(); 3].map(|()| Inbox::new(1, 0));
+        let runtime = &node.runtime().clone();
+        let notices = Inbox::new(runtime, Queue::new(MAX_QUEUED, 0));
+        let sought = Inbox::new(runtime, Queue::new(MAX_QUEUED, 0));
+        let [lonely, stopped, ended] = [(); 3].map(|()| Inbox::new(runtime, Queue::new(1, 0)));
         let shared = Self {
             node,
             files,
@@ -65,7 +69,7 @@ impl Shared {
             notices,
             sought,
             lonely,
-            store: Inbox::new(1, 0),
+            store: Inbox::new(runtime, Queue::new(1, 0)),
             has_unwritten: false.into(),
             stopped,
             ended,
