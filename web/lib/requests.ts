@@ -55,6 +55,7 @@ export class Requests {
     this.#driver = driver
     this.#peers = peers
     this.#handle = BigInt(driver.call('requests', name))
+    driver.call('set_serving', this.#handle, 0n)
   }
 
   /**
@@ -84,7 +85,7 @@ export class Requests {
   }
 
   /**
-   * Responds to each request with the result of `handler`.
+   * Responds to each request with the result of `handler`. Until this call, requests are refused as not handled.
    *
    * To refuse, throw `new SeptaError('Refused', reason)`. Any other exception refuses without its text, and is logged.
    */
@@ -97,6 +98,7 @@ export class Requests {
       this.#driver.call('set_max_handlers', this.#handle, BigInt(maxHandlers))
     }
 
+    this.#driver.call('set_serving', this.#handle, 1n)
     this.#isServed = true
     const run = async (): Promise<never> => {
       for (;;) {

@@ -101,6 +101,7 @@ exports! { |host, now, io|
     },
 
     requests() => host.requests(now, io.text(0))?,
+    set_serving(name, is_serving) => host.set_serving(name, is_serving != 0)?,
     set_max_handlers(name, max) => host.set_max_handlers(name, max.try_into().unwrap_or(usize::MAX))?,
     connect_and_request(name, millis) => {
         host.connect_and_request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?

@@ -175,6 +175,13 @@ pub unsafe extern "C" fn septa_set_max_handlers(host: *mut septa_host, requests:
     status(unsafe { enter(host, |host| host.set_max_handlers(requests, max)) })
 }
 
+/// See [`Host::set_serving`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_serving(host: *mut septa_host, requests: u64, serving: c_int) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_serving(requests, serving != 0)) })
+}
+
 /// See [`Host::request`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_request(

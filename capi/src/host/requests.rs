@@ -50,6 +50,17 @@ impl Host {
         Ok(())
     }
 
+    /// Sets whether peers can send the requests of this name; see [`Requests::set_serving`].
+    ///
+    /// # Errors
+    /// The handle is not that of a name of requests.
+    pub fn set_serving(&mut self, requests: u64, is_serving: bool) -> Result<()> {
+        let running = self.running()?;
+        let Some(Kind::Requests(requests)) = running.kind(requests) else { return Err(unknown("name of requests")) };
+        running.core[requests].set_serving(is_serving);
+        Ok(())
+    }
+
     /// Sends a request. Returns a handle from which to [receive](Self::receive) the response, and which must be
     /// [closed](Self::close).
     ///

@@ -70,6 +70,7 @@ enum function {
     UNSENT_LIMIT,
     FLUSH,
     TAKE_RETURNED,
+    SET_SERVING,
     SET_AT_LEAST_ONCE,
     INTERFACES,
     WAKE,
@@ -140,6 +141,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
                        .buffer = BYTES_OUT,
                        .out_size = sizeof(septa_message)},
     [SET_MAX_HANDLERS] = {.name = "septa_set_max_handlers", .handle = MAILBOX, .role = A_NAME_OF_REQUESTS},
+    [SET_SERVING] = {.name = "septa_set_serving", .handle = MAILBOX, .role = A_NAME_OF_REQUESTS},
     [SET_AT_LEAST_ONCE] = {.name = "septa_set_at_least_once", .handle = MAILBOX, .role = A_CHANNEL},
     [SUBSCRIBE] = {.name = "septa_subscribe", .texts = {NAME}, .out_size = sizeof(uint64_t)},
     [PUBLISH] = {.name = "septa_publish", .handle = MAILBOX, .role = A_TOPIC, .buffer = PATTERN_IN},
@@ -217,6 +219,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case SEND: return septa_send(a->host, a->now, a->number, a->texts[0], a->buffer, a->len);
     case FLUSH: return septa_flush(a->host, a->number, a->texts[0], a->out);
     case TAKE_RETURNED: return septa_take_returned(a->host, a->number, a->buffer, a->len, a->out);
+    case SET_SERVING: return septa_set_serving(a->host, a->number, 1);
     case SET_AT_LEAST_ONCE: return septa_set_at_least_once(a->host, a->number, (int)a->value);
     case SUBSCRIBE: return septa_subscribe(a->host, a->now, a->texts[0], a->out);
     case PUBLISH: return septa_publish(a->host, a->now, a->number, a->buffer, a->len);
@@ -452,7 +455,10 @@ static void exchange_message(struct world *world, struct side *side) {
         call_in_passing(world, side, FLUSH);
         call_in_passing(world, side, TAKE_RETURNED);
     }
-    if (SENDING[kind] == REQUEST) call_in_passing(world, side->other, SET_MAX_HANDLERS);
+    if (SENDING[kind] == REQUEST) {
+        call_in_passing(world, side->other, SET_MAX_HANDLERS);
+        call_in_passing(world, side->other, SET_SERVING);
+    }
     world_settle(world);
     for (int i = 0; i < 3; i++) call(world, side->other, RECEIVE);
     call(world, side->other, ANSWERING[kind]);

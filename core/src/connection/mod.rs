@@ -349,6 +349,7 @@ impl Connection {
 
         let is_open = self.is_open();
         let may_open = self.may_open(protocols);
+        let max_streams = self.config.yamux.max_streams;
         let Some((streams, mut cx)) = self.open_parts() else { return Err(OpenError::NotOpen) };
         if !is_open || streams.retiring.is_some() {
             return Err(OpenError::Closing);
@@ -359,6 +360,7 @@ impl Connection {
         }
 
         let opened = streams.open(negotiation, yamux::Purpose::Unsolicited, protocols.first(), &mut cx);
+        streams.make_room(max_streams, opened == Err(yamux::OpenError::Blocked), cx.events);
         match opened {
             Err(yamux::OpenError::Blocked) => streams.opening.arm(),
             Err(yamux::OpenError::IdsExhausted) => self.report_lack_of_ids(),

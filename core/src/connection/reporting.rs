@@ -128,7 +128,7 @@ impl Connection {
         }
     }
 
-    fn is_peer_shutting_down(&self) -> bool {
+    pub(crate) fn is_peer_shutting_down(&self) -> bool {
         self.streams().is_some_and(|streams| streams.is_peer_shutting_down)
     }
 

@@ -214,13 +214,13 @@ impl Stream<'_> {
     /// Sets whether no call waits on the stream.
     ///
     /// If so, it keeps a replaced connection, or a place in a full node, only while it carries data.
+    ///
+    /// Returns true if this end has opened the stream, and the connection needs its place. The owner then ends the stream
+    /// once it is idle. [`Event::Readable`](super::Event::Readable) tells when that changes.
     #[doc(hidden)]
-    pub fn set_idle(&mut self, is_idle: bool) {
-        if let Phase::Open(streams) = &mut self.connection.phase
-            && let Some((_, entry)) = streams.held(self.id)
-        {
-            entry.is_idle = is_idle;
-        }
+    pub fn set_idle(&mut self, is_idle: bool) -> bool {
+        let Phase::Open(streams) = &mut self.connection.phase else { return false };
+        streams.set_idle(self.id, is_idle)
     }
 
     /// Lifts the negotiation timeout until the stream is released, for an owner that has a timeout of its own.

@@ -8,6 +8,7 @@ mod draining;
 mod dropped_downloads;
 mod entry;
 mod expiry;
+mod giving_way;
 mod handshake_progress;
 mod holding;
 mod internal;
@@ -101,6 +102,8 @@ pub(super) struct Streams {
     pub(super) losses: Losses,
     /// Whether the node has yet to get the latest of those.
     pub(super) has_new_loss: bool,
+    /// Whether a stream may exist that [gives way](giving_way), and was not asked to.
+    has_unasked: bool,
     pub(super) is_peer_shutting_down: bool,
     /// Whether the node has yet to learn of that.
     pub(super) has_new_notice: bool,
@@ -172,6 +175,7 @@ impl Streams {
             confirming: RareList::default(),
             losses: Losses::default(),
             has_new_loss: false,
+            has_unasked: false,
             is_peer_shutting_down: false,
             has_new_notice: false,
             are_watched: false,

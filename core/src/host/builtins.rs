@@ -101,7 +101,8 @@ impl Host {
         }
 
         let public_key = Some(self.credentials.public_key().clone());
-        let protocols = self.config.protocols.iter().filter(|protocol| protocol.is_listed()).cloned().collect();
+        let listed = self.config.protocols.iter().filter(|it| it.is_listed() && !self.is_unannounced(it));
+        let protocols = listed.cloned().collect();
         let info = Info { public_key, protocols, ..info };
         let (_, omitted) = Listener::with_omissions(&info)?;
         if !info.listen_addrs.is_empty() {

@@ -53,6 +53,8 @@ struct Slot {
     is_event_reported: bool,
     /// The same for streams that the machine has handed over.
     is_handover_reported: bool,
+    /// Whether identify lists its protocols.
+    is_announced: bool,
     /// Its part of a bounded heap, in bytes.
     reserved: usize,
 }
@@ -66,6 +68,7 @@ struct Carried<M: Protocol> {
 /// A [`Carried`] of any machine.
 trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
+    fn is_announced(&self) -> bool;
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
     fn drop_banned(&mut self, node: &Node);
@@ -85,6 +88,10 @@ trait AnyCarried: Any + Send + Sync {
 impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Carried<M> {
     fn served(&self) -> &[ProtocolId] {
         self.carrier.machine().served()
+    }
+
+    fn is_announced(&self) -> bool {
+        self.carrier.machine().is_announced()
     }
 
     fn handle(&mut self, event: Event) -> Option<Event> {
@@ -198,6 +205,7 @@ impl Host {
         let machines = self.machines.get_or_insert_default();
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
+        let is_announced = carrier.machine().is_announced();
         let carrier = Box::new(Carried { carrier, companion });
         machines.slots.push(Slot {
             id,
@@ -206,6 +214,7 @@ impl Host {
             is_borrowed: false,
             is_event_reported: false,
             is_handover_reported: false,
+            is_announced,
             reserved,
         });
 
@@ -276,6 +285,26 @@ impl Host {
         self.slots_of_machines().flat_map(|slot| slot.carrier.served())
     }
 
+    /// Whether a machine keeps a protocol out of identify.
+    pub(super) fn is_unannounced(&self, protocol: &ProtocolId) -> bool {
+        self.slots_of_machines().any(|slot| !slot.is_announced && slot.carrier.served().contains(protocol))
+    }
+
+    /// Tells peers if the application has changed whether a machine is announced.
+    fn update_announced(&mut self) {
+        let mut has_changed = false;
+        for slot in self.machines.iter_mut().flat_map(|machines| &mut machines.slots) {
+            if slot.is_borrowed && slot.is_announced != slot.carrier.is_announced() {
+                slot.is_announced = !slot.is_announced;
+                has_changed = true;
+            }
+        }
+        if let Some(builtins) = self.builtins.as_ref().filter(|_| has_changed) {
+            // The versions were accepted before.
+            let _ = self.announce(builtins.info.clone());
+        }
+    }
+
     pub(super) fn collect_machine_metrics(&self, metrics: &mut Metrics) {
         for slot in self.slots_of_machines() {
             slot.carrier.collect_metrics(self.now, metrics);
@@ -291,6 +320,7 @@ impl Host {
     /// Works like [`poll`](Self::poll), for a host with machines.
     #[inline(never)]
     pub(super) fn poll_with_machines(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
+        self.update_announced();
         let mut rounds = 0..MAX_ROUNDS;
         loop {
             let Some(output) = self.poll_parts(now, out) else {

@@ -260,10 +260,8 @@ impl Transport for Host {
         }
     }
 
-    fn set_idle(&mut self, stream: StreamId, is_idle: bool) {
-        if let Some(mut stream) = self.stream(stream) {
-            stream.set_idle(is_idle);
-        }
+    fn set_idle(&mut self, stream: StreamId, is_idle: bool) -> bool {
+        self.stream(stream).is_some_and(|mut stream| stream.set_idle(is_idle))
     }
 
     fn finish(&mut self, stream: StreamId) {

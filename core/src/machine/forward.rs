@@ -20,6 +20,7 @@ macro_rules! forward_protocol {
         }
         $crate::forward_protocol!(@get $inner pending_calls -> usize);
         $crate::forward_protocol!(@get $inner pending_work -> usize);
+        $crate::forward_protocol!(@get $inner is_announced -> bool);
         $crate::forward_protocol!(@get $inner is_best_effort -> bool);
         $crate::forward_protocol!(@get $inner tracking -> $crate::connection::Tracking);
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);

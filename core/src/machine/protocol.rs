@@ -29,6 +29,11 @@ pub trait Protocol {
         self.protocols()
     }
 
+    /// Whether identify lists the [served](Self::served) protocols. Peers can open streams either way. Default: true.
+    fn is_announced(&self) -> bool {
+        true
+    }
+
     /// The limits under which the machine runs. Must not change.
     fn limits(&self) -> Limits {
         Limits::default()

@@ -160,7 +160,9 @@ pub trait Transport {
     fn set_held(&mut self, stream: StreamId, is_held: bool);
 
     /// Sets whether no call waits on the stream. If so, it keeps a replaced connection only while it carries data.
-    fn set_idle(&mut self, stream: StreamId, is_idle: bool);
+    ///
+    /// Returns true if the connection needs the stream's place, so that the stream should end once it is idle.
+    fn set_idle(&mut self, stream: StreamId, is_idle: bool) -> bool;
 
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
@@ -181,6 +183,8 @@ pub struct Usability {
     pub takes_streams: bool,
     /// Whether the connection has begun to close. A [held](Transport::set_held) stream becomes ready then.
     pub is_closing: bool,
+    /// Whether the peer has announced its shutdown.
+    pub is_peer_shutting_down: bool,
 }
 
 impl Usability {
@@ -191,6 +195,7 @@ impl Usability {
             is_septa: connection.is_septa(),
             takes_streams: connection.takes_streams(),
             is_closing: !connection.is_open(),
+            is_peer_shutting_down: connection.is_peer_shutting_down(),
         }
     }
 }

@@ -3,7 +3,7 @@
 mod absent;
 mod shared;
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use core::{mem, slice, task::Poll, time::Duration};
 
 use super::{
@@ -401,7 +401,11 @@ impl Client {
         let mut messages = MessageCounts::default();
         let is_shared = matches!(outbound, Outbound::Multiplexed(shared) if shared.sharing.is_some());
         let mut could_share = false;
+        let mut turned_away = Vec::new();
         let mut finish = |call, attempt| {
+            if let Attempt::TurnedAway(Obstacle::PeerLeaving) = attempt {
+                return turned_away.push(call);
+            }
             let attempt = if is_shared { sharing::as_exchange(setup, id, attempt) } else { attempt };
             if let Attempt::Ended(Ok(response)) = &attempt {
                 messages.add(MessageCounts::received(1));
@@ -419,11 +423,20 @@ impl Client {
             Outbound::Exchange(_) if is_abandoned => Next::Release(Some(NO_ERROR)),
             Outbound::Exchange(exchange) => exchange.drive(io, (id, stream), &mut finish),
         };
+        if let Some(peer) = peer.filter(|_| !turned_away.is_empty()) {
+            let attempt = Attempt::TurnedAway(cause_of_refusal(io, setup, stream));
+            for call in turned_away {
+                peer.end_attempt(calls, call, (now, stream.connection), attempt.clone());
+            }
+        }
         if let Outbound::Multiplexed(shared) = outbound {
             messages.sent = mem::take(&mut shared.uncounted);
             // The shared stream of typed requests ends by itself when it is unused.
-            if !is_shared {
-                io.transport.set_idle(stream, is_current && shared.calls.is_empty());
+            let is_idle = is_current && shared.calls.is_empty();
+            let must_give_way = !is_shared && io.transport.set_idle(stream, is_idle) && is_idle;
+            if must_give_way && let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.waiting.is_empty()) {
+                peer.current = None;
+                self.due_streams.push(stream);
             }
         }
         io.count_messages(&id, stream, messages);
@@ -504,5 +517,17 @@ impl Client {
             self.peers.remove(&id);
             self.attempts.stop(id);
         }
+    }
+}
+
+/// Tells a peer that does not serve the protocol yet from one that is leaving. Both refuse a request as not handled.
+fn cause_of_refusal(io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Obstacle {
+    let usability = io.transport.usability(stream.connection);
+    let remote = io.transport.arrival(stream.connection).and_then(|arrival| arrival.info);
+    let is_unlisted = remote.is_some_and(|remote| !remote.info().protocols.contains(&setup.protocol));
+    if is_unlisted && usability.takes_streams && !usability.is_peer_shutting_down {
+        Obstacle::PeerStarting
+    } else {
+        Obstacle::PeerLeaving
     }
 }

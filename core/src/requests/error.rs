@@ -98,7 +98,7 @@ pub enum RequestError {
         why: Refusal,
     },
     /// The peer does not support this protocol. It may start to later.
-    #[error("{peer} does not answer requests of this protocol")]
+    #[error("{peer} does not serve requests of this protocol; check the name, and that the peer calls serve")]
     Unsupported {
         /// The peer.
         peer: PeerId,

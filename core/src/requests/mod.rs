@@ -62,8 +62,8 @@ use crate::{
 /// deadline waits for such a peer for 30 s.
 /// [`set_wait_for_ready`](Self::set_wait_for_ready) chooses otherwise.
 ///
-/// Late and duplicate responses are dropped and counted. An application that only sends requests need not take any:
-/// peers' requests then wait, within the limits, until the peers give up.
+/// Late and duplicate responses are dropped and counted. An application that only sends requests should
+/// [say so](Self::set_serving). Otherwise the requests of peers wait, within the limits, until the peers give up.
 ///
 /// The requests of one name share a stream, so a short one waits until the long ones before it are sent. It passes
 /// those of another name.
@@ -135,6 +135,14 @@ impl Requests {
                 Some((propagator, [plain.clone(), ProtocolId::from_checked(&format!("{stem}/1.1.0"))]));
         }
         self
+    }
+
+    /// Sets whether peers can send requests. Default: true.
+    ///
+    /// With false, the node only calls the protocol. Identify does not list it, and a peer's request is refused as not
+    /// handled. A Septa peer sends that request again until its deadline, in case this node begins to serve.
+    pub fn set_serving(&mut self, is_serving: bool) {
+        self.server.set_serving(is_serving);
     }
 
     /// Limits how fast peers can ask. Only the application knows what a request costs. Default: no rates.
@@ -312,6 +320,10 @@ impl Protocol for Requests {
 
     fn served(&self) -> &[ProtocolId] {
         self.setup.sharing.as_ref().map_or(self.protocols(), |both| both)
+    }
+
+    fn is_announced(&self) -> bool {
+        self.server.is_serving
     }
 
     fn inbound_limits(&self) -> InboundLimits {

@@ -124,6 +124,13 @@ impl Peer {
             return;
         }
 
+        if let Attempt::TurnedAway(Obstacle::PeerStarting) = attempt
+            && let Some(call) = calls.open.get(&id).filter(|call| call.waiter.wait_for_ready == Some(false))
+        {
+            calls.finish(now, id, Err(RequestError::Unsupported { peer: call.peer }));
+            return;
+        }
+
         let obstacle = match attempt {
             Attempt::TurnedAway(obstacle) => obstacle,
             Attempt::Ended(Err(RequestError::Unsupported { .. }))

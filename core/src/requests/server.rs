@@ -68,6 +68,7 @@ pub(super) struct Server {
     cancelled: OrdSet<InboundId>,
     /// Faults of taken requests, until the next round reports them.
     faults: Vec<((PeerId, ConnectionId), Fault)>,
+    pub(super) is_serving: bool,
     /// Whether the node is shutting down.
     is_draining: bool,
     /// The numbers of responses that peers will not get, until the next round reports them.
@@ -143,6 +144,7 @@ impl Server {
             last_id: 0,
             cancelled: OrdSet::new(),
             faults: Vec::new(),
+            is_serving: true,
             is_draining: false,
             losses: Vec::new(),
             has_urgent_answer: false,
@@ -160,6 +162,13 @@ impl Server {
     pub(super) fn set_max_handlers(&mut self, max: usize) {
         self.scheduler.set_max_handlers(max);
         self.has_request |= self.scheduler.has_turn();
+    }
+
+    pub(super) fn set_serving(&mut self, is_serving: bool) {
+        self.is_serving = is_serving;
+        if !is_serving {
+            self.turn_away(|_| true);
+        }
     }
 
     pub(super) fn next_request(&mut self, setup: &Setup) -> Option<Request> {

@@ -389,12 +389,8 @@ impl Stream {
         });
     }
 
-    pub(crate) fn set_idle(&self, is_idle: bool) {
-        self.shared.with_lock(|inner| {
-            if let Ok(core) = inner.core() {
-                core.stream(self.id).set_idle(is_idle);
-            }
-        });
+    pub(crate) fn set_idle(&self, is_idle: bool) -> bool {
+        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).set_idle(is_idle)))
     }
 
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {

@@ -294,11 +294,17 @@ impl Endpoint {
     }
 
     /// Replaces the protocols that the application serves, also on open connections, and notifies the peers.
-    pub(crate) fn serve(&self, protocols: impl IntoIterator<Item = ProtocolId>) {
-        if self.profile.serve(protocols) {
+    ///
+    /// Identify does not list those among them that are `unannounced`.
+    pub(crate) fn serve(&self, protocols: Vec<ProtocolId>, unannounced: Vec<ProtocolId>) {
+        let is_listing_new = self.profile.set_unannounced(unannounced);
+        let is_set_new = self.profile.serve(protocols);
+        if is_set_new {
             for connection in &self.live_connections() {
                 self.serve_on(connection);
             }
+        }
+        if is_set_new || is_listing_new {
             self.identify_changed();
         }
     }

@@ -20,6 +20,8 @@ pub(crate) struct Profile {
     /// `None` if perf is not served.
     pub(super) max_perf_download: Option<u64>,
     protocols: Mutex<ProtocolSet>,
+    /// The served protocols that identify does not list.
+    unannounced: Mutex<Vec<ProtocolId>>,
     addrs: Mutex<services::Profile>,
 }
 
@@ -39,6 +41,7 @@ impl Profile {
             protocol_version,
             max_perf_download,
             protocols: Mutex::default(),
+            unannounced: Mutex::default(),
             addrs: addrs.into(),
         }
     }
@@ -60,6 +63,12 @@ impl Profile {
         std::mem::replace(&mut *protocols, all.clone()) != all
     }
 
+    /// Replaces the protocols that identify does not list. True if the list changed.
+    pub(super) fn set_unannounced(&self, protocols: Vec<ProtocolId>) -> bool {
+        let mut unannounced = lock(&self.unannounced);
+        std::mem::replace(&mut *unannounced, protocols) != *unannounced
+    }
+
     /// Locks the part that chooses and signs addresses. The endpoint's lock can be taken while it is held.
     pub(super) fn addrs(&self) -> MutexGuard<'_, services::Profile> {
         lock(&self.addrs)
@@ -67,9 +76,11 @@ impl Profile {
 
     /// The information that is the same for all peers.
     pub(super) fn info(&self, listen_addrs: Vec<Multiaddr>) -> Info {
+        let served = self.protocols();
+        let unannounced = lock(&self.unannounced);
         Info {
             public_key: Some(self.identity.public_key().clone()),
-            protocols: self.protocols().iter().filter(|protocol| protocol.is_listed()).cloned().collect(),
+            protocols: served.iter().filter(|it| it.is_listed() && !unannounced.contains(it)).cloned().collect(),
             protocol_version: Some(self.protocol_version.clone()),
             agent_version: Some(self.agent_version.clone()),
             listen_addrs,

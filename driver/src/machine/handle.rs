@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     future::poll_fn,
     ops::{ControlFlow, Deref},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, Once, PoisonError},
     task::{Context, Poll},
 };
 
@@ -62,6 +62,7 @@ pub(crate) enum Effect<I> {
 /// Closes the machine when it is dropped, or when the node shuts down.
 pub(crate) struct Owner<M: Handled> {
     handle: Handle<M>,
+    announced: Once,
 }
 
 /// Access to a machine that runs in a task of its own.
@@ -113,7 +114,17 @@ impl<M: Handled> Owner<M> {
         if node.has_shutdown_begun() {
             handle.drain();
         }
-        Ok(Self { handle })
+        Ok(Self { handle, announced: Once::new() })
+    }
+
+    /// At the first call, runs a command that makes the machine serve, and announces its protocols.
+    #[inline]
+    pub(crate) fn begin_serving(&self, command: impl FnOnce(&mut M)) {
+        self.announced.call_once(|| {
+            let mut state = self.handle.shared.lock();
+            command(state.carrier.machine_mut());
+            state.announce();
+        });
     }
 }
 

@@ -72,6 +72,13 @@ pub(super) struct State<M: Protocol> {
 }
 
 impl<M: Protocol> State<M> {
+    /// Makes identify list the protocols, once the machine [wants that](Protocol::is_announced).
+    pub(super) fn announce(&self) {
+        for streams in &self.incoming {
+            streams.announce();
+        }
+    }
+
     /// Makes a shutdown wait as long as the machine has work of the application.
     pub(super) fn update_work(&mut self) {
         let calls = if self.are_calls_awaited { self.carrier.calls() } else { 0 };
@@ -142,7 +149,11 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let participant = node.join_shutdown(wakeups.waker(Source::Shutdown)).map_err(|_| AcceptError::ShutDown)?;
         let mut incoming = Vec::new();
         for protocol in carrier.machine().served() {
-            incoming.push(node.accept_streams(protocol.clone(), carrier.work().is_some())?);
+            incoming.push(node.accept_streams(
+                protocol.clone(),
+                carrier.work().is_some(),
+                carrier.machine().is_announced(),
+            )?);
         }
 
         let kinds = [

@@ -377,10 +377,8 @@ impl Transport for NodeTransport {
         }
     }
 
-    fn set_idle(&mut self, id: StreamId, is_idle: bool) {
-        if let Ok((stream, _)) = self.stream(id) {
-            stream.set_idle(is_idle);
-        }
+    fn set_idle(&mut self, id: StreamId, is_idle: bool) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.set_idle(is_idle))
     }
 
     fn finish(&mut self, id: StreamId) {

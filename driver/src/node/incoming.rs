@@ -45,8 +45,13 @@ pub struct IncomingStreams {
 }
 
 impl IncomingStreams {
-    pub(super) fn new(node: &Node, protocol: ProtocolId, is_work: bool) -> Result<Self, AcceptError> {
-        node.shared.incoming.add(&protocol, is_work)?;
+    pub(super) fn new(
+        node: &Node,
+        protocol: ProtocolId,
+        is_work: bool,
+        is_announced: bool,
+    ) -> Result<Self, AcceptError> {
+        node.shared.incoming.add(&protocol, is_work, is_announced)?;
         let lease = node.lease.clone();
         let streams = Self { node: node.shared.clone(), protocol, budget: Budget::default(), lease, is_direct: false };
         streams.node.serve_incoming();
@@ -72,6 +77,14 @@ impl IncomingStreams {
             next
         })
         .await
+    }
+
+    /// Makes identify list the protocol.
+    pub(crate) fn announce(&self) {
+        if let Some(backlog) = self.node.incoming.lock().of.get_mut(&self.protocol) {
+            backlog.is_announced = true;
+        }
+        self.node.serve_incoming();
     }
 
     fn poll_backlog(&self, cx: &Context<'_>) -> Poll<Option<InboundStream>> {
@@ -130,6 +143,8 @@ struct Backlog {
     waker: Option<Waker>,
     /// Whether each stream is new work for the application.
     is_work: bool,
+    /// Whether identify lists the protocol.
+    is_announced: bool,
     /// Keeps a drop after the shutdown from reporting the same streams again.
     is_reported: bool,
 }
@@ -139,7 +154,7 @@ impl Incoming {
         Self { limits, backlogs: Mutex::default(), serving: Mutex::default(), refuses_work: AtomicBool::new(false) }
     }
 
-    fn add(&self, protocol: &ProtocolId, is_work: bool) -> Result<(), AcceptError> {
+    fn add(&self, protocol: &ProtocolId, is_work: bool, is_announced: bool) -> Result<(), AcceptError> {
         let mut backlogs = self.lock();
         if backlogs.closed {
             return Err(AcceptError::ShutDown);
@@ -149,14 +164,16 @@ impl Incoming {
         }
         backlogs.former.retain(|former| former != protocol);
         let waiting = AcceptQueue::new(&self.limits);
-        backlogs.of.insert(protocol.clone(), Backlog { waiting, waker: None, is_work, is_reported: false });
+        backlogs
+            .of
+            .insert(protocol.clone(), Backlog { waiting, waker: None, is_work, is_announced, is_reported: false });
         Ok(())
     }
 
     fn remove(&self, protocol: &ProtocolId) {
         let mut backlogs = self.lock();
         let Some(mut backlog) = backlogs.of.remove(protocol) else { return };
-        if backlog.is_work && protocol.is_listed() {
+        if backlog.is_work && backlog.is_announced && protocol.is_listed() {
             if backlogs.former.len() >= MAX_FORMER {
                 backlogs.former.pop_front();
             }
@@ -181,6 +198,10 @@ impl Incoming {
         let refused = backlogs.former.iter().filter(|_| self.refuses_work());
         let sorted: BTreeSet<_> = backlogs.of.keys().chain(refused).collect();
         sorted.into_iter().cloned().collect()
+    }
+
+    fn unannounced(&self) -> Vec<ProtocolId> {
+        self.lock().of.iter().filter(|(_, backlog)| !backlog.is_announced).map(|(it, _)| it.clone()).collect()
     }
 
     /// Queues a stream, unless its protocol is no longer served or too many streams wait.
@@ -299,6 +320,6 @@ impl NodeShared {
     /// Applies the current list of served protocols.
     fn serve_incoming(&self) {
         let _serving = self.incoming.serving.lock().unwrap_or_else(PoisonError::into_inner);
-        self.endpoint.serve(self.incoming.protocols());
+        self.endpoint.serve(self.incoming.protocols(), self.incoming.unannounced());
     }
 }

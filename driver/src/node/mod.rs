@@ -222,20 +222,25 @@ impl Node {
     /// The protocol is already served, or the node was shut down.
     #[doc(alias("SetStreamHandler", "accept_bi"))]
     pub fn accept(&self, protocol: ProtocolId) -> Result<IncomingStreams, AcceptError> {
-        let mut streams = self.accept_streams(protocol, true)?;
+        let mut streams = self.accept_streams(protocol, true, true)?;
         streams.is_direct = true;
         Ok(streams)
     }
 
     /// Works like [`accept`](Self::accept). A shutdown refuses the streams only if they are work for the application.
-    pub(crate) fn accept_streams(&self, protocol: ProtocolId, is_work: bool) -> Result<IncomingStreams, AcceptError> {
+    pub(crate) fn accept_streams(
+        &self,
+        protocol: ProtocolId,
+        is_work: bool,
+        is_announced: bool,
+    ) -> Result<IncomingStreams, AcceptError> {
         if self.shared.endpoint.serves_itself(&protocol) {
             return Err(AcceptError::Taken { protocol });
         }
         if self.shared.with_lock(|state| state.shut_down) {
             return Err(AcceptError::ShutDown);
         }
-        IncomingStreams::new(self, protocol, is_work)
+        IncomingStreams::new(self, protocol, is_work, is_announced)
     }
 
     /// Waits for the next connection on which the application must make its handshake.

@@ -106,7 +106,7 @@ impl Node {
         F: Future<Output = Outcome> + Send + 'static,
     {
         let protocol = ProtocolId::new(protocol).map_err(AcceptError::InvalidProtocol)?;
-        let mut incoming = self.accept_streams(protocol.clone(), true)?;
+        let mut incoming = self.accept_streams(protocol.clone(), true, true)?;
         let server = Arc::new(Server { node: self.clone(), protocol, handler, cancels_handlers });
         let running = Arc::default();
 

@@ -87,8 +87,10 @@ use crate::{
 /// client's is a `protocol_violation`. With a plain name, an undecodable or rate-limited request does not count as
 /// unhandled, because a handler can give the same reason.
 ///
-/// Late and duplicate responses are dropped and counted. An application that only sends requests need not call
-/// [`next`](Self::next): peers' requests then wait, within the limits, until the peers give up.
+/// Late and duplicate responses are dropped and counted.
+///
+/// The node serves and announces the protocol from the first call of [`next`](Self::next) on. It refuses an earlier request
+/// as not handled, and a Septa peer sends that request again until its deadline.
 ///
 /// Dropping the last clone [closes](Self::close) it.
 #[doc(alias("request-response", "request_response", "rpc"))]
@@ -104,7 +106,7 @@ pub struct Requests {
 impl Node {
     /// Sends and answers requests under a name, with one stream for all requests to a peer.
     ///
-    /// Its protocol ID is `/septa/rpc/<name>/1.0.0`. Peers can send requests from now on.
+    /// Its protocol ID is `/septa/rpc/<name>/1.0.0`.
     ///
     /// # Errors
     /// See [`RequestsError`].
@@ -114,8 +116,7 @@ impl Node {
 
     /// Sends and answers requests of a protocol, each on a stream of its own.
     ///
-    /// Each direction carries one message, preceded by its length as a varint, and then ends. Peers can send requests
-    /// from now on.
+    /// Each direction carries one message, preceded by its length as a varint, and then ends.
     ///
     /// # Errors
     /// See [`RequestsError`].
@@ -145,7 +146,8 @@ impl Node {
 impl Requests {
     fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
         let protocol = machine.protocol().clone();
-        let machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
+        let mut machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
+        machine.set_serving(false);
         let machine = Arc::new(HandleOwner::run(node, "requests", machine)?);
         Ok(Self { machine, protocol, node: node.clone(), wait_for_ready: None })
     }
@@ -250,11 +252,16 @@ impl Requests {
     /// for each peer and in total ([`Config::max_answering`], [`RequestOptions::max_answering_in_all`]). A cancelled
     /// request counts until it is dropped.
     pub async fn next(&self) -> Option<Request> {
+        self.begin_serving();
         let next = |requests: &mut Machine| match requests.next_request() {
             None if !requests.is_closed() => Err(Interest::Request),
             request => Ok(request),
         };
         self.machine.wait(next).await.map(|request| Request::new(Handle::clone(&self.machine), request))
+    }
+
+    fn begin_serving(&self) {
+        self.machine.begin_serving(|requests| requests.set_serving(true));
     }
 
     /// Works like [`next`](Self::next), but takes up to `max` requests under one lock.

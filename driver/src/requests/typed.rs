@@ -198,6 +198,7 @@ impl<Q: DeserializeOwned, R: Serialize> TypedRequests<Q, R> {
         Q: Send + 'static,
         R: 'static,
     {
+        self.requests.begin_serving();
         let server = Arc::new(self.clone());
         let handler = Arc::new(handler);
         self.requests.node.spawn("request server", async move {

@@ -585,6 +585,10 @@ int septa_requests(septa_host *host, uint64_t now, const char *name, uint64_t *r
  * be answered in time are refused early. */
 int septa_set_max_handlers(septa_host *host, uint64_t requests, size_t max);
 
+/* Sets whether peers can send the requests of this name, as they can by default. Pass 0 if you only call. The name is
+ * then not announced, and a peer's request is refused as not handled. */
+int septa_set_serving(septa_host *host, uint64_t requests, int serving);
+
 /* Sends a request and stores its handle, which gets SEPTA_RECEIVABLE within `ms` milliseconds. Call septa_close once
  * for each; before the response, that cancels it. SEPTA_LIMIT: too many requests wait for their turn. */
 int septa_request(septa_host *host, uint64_t now, uint64_t requests, const char *peer, const uint8_t *data, size_t len,

@@ -473,6 +473,12 @@ impl Sender {
             self.last_bytes = Some(0);
             return self.await_last_receipt(turn, stream);
         }
+
+        // Without a session, the peer can take the end of the stream for the end of this node.
+        let is_idle = self.session.is_some() && self.backlog() == 0 && self.outbox.stats().waiting == 0;
+        if is_idle && turn.io.transport.set_idle(stream, true) {
+            return Some(End::Moved);
+        }
         elsewhere
     }
 

@@ -2,6 +2,7 @@
 
 use alloc::{boxed::Box, vec::Vec};
 
+use super::giving_way::GivingWay;
 use crate::{
     Instant, ProtocolId,
     connection::{
@@ -48,6 +49,7 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) delays_close: bool,
     /// Whether no call waits on it, so that it is open only for later requests or messages.
     pub(in crate::connection) is_idle: bool,
+    pub(super) giving_way: GivingWay,
     pub(super) purpose: Purpose,
     /// The offset from which its owner recovers from lost output by itself.
     pub(in crate::connection) best_effort_from: Option<u64>,
@@ -112,6 +114,7 @@ impl Entry {
             internal: false,
             delays_close: false,
             is_idle: false,
+            giving_way: GivingWay::Never,
             purpose: Purpose::Untracked,
             best_effort_from: None,
             output: OutputState::default(),

@@ -23,7 +23,7 @@ pub(crate) enum Obstacle {
     Own(&'static str),
     /// The peer is shutting down.
     PeerLeaving,
-    /// The peer has just returned, and lacks the protocol.
+    /// The peer lacks the protocol and has just returned, or it only calls the protocol so far.
     PeerStarting,
     /// The peer's connection has its maximum of streams.
     PeerStreams,

@@ -97,8 +97,13 @@ impl Server {
 
     /// Refuses the requests of banned peers that the application has not taken. Taken ones can still be answered.
     pub(in crate::requests) fn drop_banned(&mut self, node: &Node) {
+        self.turn_away(|peer| node.is_banned(peer));
+    }
+
+    /// Refuses the requests of the chosen peers that the application has not taken, as not handled.
+    pub(super) fn turn_away(&mut self, is_chosen: impl Fn(&PeerId) -> bool) {
         let streams = self.streams.iter().map(|(stream, inbound)| (*stream, inbound.requests.key().peer()));
-        for (stream, peer) in Vec::from_iter(streams.filter(|(_, peer)| node.is_banned(peer))) {
+        for (stream, peer) in Vec::from_iter(streams.filter(|(_, peer)| is_chosen(peer))) {
             for parked in self.scheduler.take_parked(&peer) {
                 self.due.push(parked);
             }

@@ -36,7 +36,7 @@ impl Server {
     }
 
     pub(in crate::requests) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
-        if self.is_draining {
+        if self.is_draining || !self.is_serving {
             return io.transport.release(stream, Some(NOT_HANDLED));
         }
         if self.responses.is_none() && !setup.is_bounded() {

@@ -329,7 +329,9 @@ impl Transport for ScriptedNode {
 
     fn grow_window(&mut self, _: StreamId, _: u32) {}
 
-    fn set_idle(&mut self, _: StreamId, _: bool) {}
+    fn set_idle(&mut self, _: StreamId, _: bool) -> bool {
+        false
+    }
 
     fn defer(&mut self, _: StreamId) -> bool {
         false
