@@ -7,7 +7,7 @@ use pyo3::{
     buffer::PyBuffer,
     exceptions::PyValueError,
     prelude::*,
-    types::{PyBytes, PyDict},
+    types::{PyBytes, PyDict, PyString},
 };
 use septa_capi::{BUFFER, DhtMode, Event, Guard, Output, Result, parse_ip};
 
@@ -15,6 +15,7 @@ use crate::{
     clock::{Clock, duration},
     errors::{dht_exception, exception, request_exception, shutdown_exception, unless_blocked},
     events,
+    peer_texts::PeerTexts,
     simulated::{self, Inputs},
 };
 
@@ -23,6 +24,8 @@ const SCRATCH: usize = 4 * BUFFER;
 
 /// A peer id and data.
 type QueryResult = (String, Vec<u8>);
+/// The sender, the data, and the handle of a request.
+type Received<'py> = (Bound<'py, PyString>, Bound<'py, PyBytes>, u64);
 
 /// A libp2p node without I/O, for any event loop. With asyncio, use `Node`.
 ///
@@ -50,6 +53,7 @@ pub(crate) struct Host {
     /// No Python code runs while this is held, because it could switch threads or call the host again.
     state: Guard<State>,
     clock: Clock,
+    peer_texts: PeerTexts,
 }
 
 struct State {
@@ -111,7 +115,7 @@ impl Host {
             host.set(name.extract()?, value).map_err(exception)?;
         }
         let state = Guard::new(State { host, scratch: vec![0; SCRATCH] }).map_err(exception)?;
-        let this = Self { state, clock: Clock::new(clock) };
+        let this = Self { state, clock: Clock::new(clock), peer_texts: PeerTexts::default() };
         this.timed(septa_capi::Host::start)?;
         Ok(this)
     }
@@ -534,6 +538,11 @@ impl Host {
         self.with(|host, _| host.set_max_handlers(requests, max_handlers))
     }
 
+    /// Set whether peers can send the requests of a name, as they can by default. If not, the name is not announced.
+    fn set_serving(&self, requests: u64, serving: bool) -> PyResult<()> {
+        self.with(|host, _| host.set_serving(requests, serving))
+    }
+
     /// Work like `request`, but also store the address, and name the cause of failed dials.
     fn _connect_and_request(&self, requests: u64, peer: &str, data: &[u8], seconds: Option<f64>) -> PyResult<u64> {
         let timeout = seconds.map_or(Ok(Duration::MAX), duration)?;
@@ -564,9 +573,9 @@ impl Host {
     /// Return the next message of a channel or a topic, the next request of a peer, or the response to a request.
     ///
     /// The result is (sender, data, the number of a peer's request or 0). After None, `Receivable` follows.
-    fn receive<'py>(&self, py: Python<'py>, handle: u64) -> PyResult<Option<(String, Bound<'py, PyBytes>, u64)>> {
+    fn receive<'py>(&self, py: Python<'py>, handle: u64) -> PyResult<Option<Received<'py>>> {
         let message = self.with(|host, _| Ok(unless_blocked(host.receive(handle))))?.map_err(request_exception)?;
-        Ok(message.map(|message| (message.peer.to_string(), PyBytes::new(py, &message.data), message.request)))
+        Ok(message.map(|message| (self.peer_texts.get(py, message.peer), PyBytes::new(py, &message.data), message.request)))
     }
 
     /// Return the number of a DHT, which the first call joins; see `Node.dht`.

@@ -6,6 +6,7 @@ mod events;
 mod host;
 mod interfaces;
 mod listen;
+mod peer_texts;
 mod plan;
 mod simulated;
 

@@ -9,7 +9,7 @@ use super::{
     Host, Running,
     mailboxes::{Key, Kind, message, unknown},
 };
-use crate::{ErrorKind, Message, Output, Result, parse_peer};
+use crate::{ErrorKind, Message, Output, Result};
 
 impl Host {
     /// Returns the handle of the channel `name`, which the first call opens.
@@ -27,7 +27,7 @@ impl Host {
     pub fn send(&mut self, now: u64, channel: u64, peer: &str, data: &[u8]) -> Result<()> {
         let (running, _) = self.at(now)?;
         let machine = running.channel(channel)?;
-        let peer = parse_peer(peer)?;
+        let peer = running.peer_ids.parse(peer)?;
 
         running.core[machine].try_send(peer, data)?;
         Ok(())

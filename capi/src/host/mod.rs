@@ -15,6 +15,7 @@ mod network;
 mod opening;
 #[cfg(target_os = "unknown")]
 mod page;
+mod peer_ids;
 mod peers;
 mod polling;
 #[cfg(all(unix, feature = "capi"))]
@@ -128,6 +129,7 @@ struct Running {
     /// The handles of channels, names of requests and DHTs.
     named: Vec<(ProtocolId, u64)>,
     mailboxes: mailboxes::Mailboxes,
+    peer_ids: peer_ids::PeerIds,
     absent: absent::AbsentPeers,
     losses: septa_core::node::Losses,
     /// See [`Host::set_takes_reports`].
@@ -272,6 +274,7 @@ impl Host {
             mesh: None,
             named: Vec::new(),
             mailboxes: mailboxes::Mailboxes::default(),
+            peer_ids: peer_ids::PeerIds::default(),
             absent: absent::AbsentPeers::default(),
             losses: septa_core::node::Losses::default(),
             takes_reports: false,

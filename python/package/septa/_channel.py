@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
 from ._mailboxes import Mailboxes, Receiver, as_bytes
-from ._native import peer_id_of
+from ._peers import peer_id_of
 from .errors import ClosedError, DialError
 
 
@@ -81,7 +81,8 @@ class Channel(Receiver):
 
     async def _connect_unless_away(self, peer: str) -> None:
         """Connect, but neither wait nor fail for a kept peer that is away, since the node dials that again."""
-        if self._mailboxes.command()._is_redialing(peer):
+        peer = self._mailboxes.peers.shorten(peer)
+        if self._mailboxes.peers.is_usable(peer) or self._mailboxes.command()._is_redialing(peer):
             return
         try:
             await self._mailboxes.connect(peer)

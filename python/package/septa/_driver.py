@@ -3,6 +3,7 @@
 import asyncio
 import math
 import time
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -58,13 +59,19 @@ class Driver:
         self._polled_at = self.loop.time()
         self._calendar_lead = time.time() - self._polled_at
         self._is_catching_up = False
-        self._is_yielding = False
+        # The calls of `yield_to_tasks` whose turns have not passed.
+        self._yields = 0
+        self._after_events: deque[Callable[[], None]] = deque()
 
     def poll_soon(self) -> None:
         """Poll before the loop next waits. Must follow every call of the host; many calls share one poll."""
         if not self._will_poll and not self.sockets.aborted:
             self._will_poll = True
             self.loop.call_soon(self._poll)
+
+    def after_events(self, callback: Callable[[], None]) -> None:
+        """Call `callback` in this poll, once its events are handled. The output of the callback leaves in the same poll."""
+        self._after_events.append(callback)
 
     def read_first(self) -> None:
         """After a pause, read the sockets before the next poll, so that it uses no connection that has ended."""
@@ -74,7 +81,7 @@ class Driver:
 
     def yield_to_tasks(self) -> None:
         """Interrupt the poll, and put off all others, until the tasks that it has woken have run."""
-        self._is_yielding = True
+        self._yields += 1
         # With two turns, a task that a short stall of the process has made pause can still finish.
         self.loop.call_soon(self.loop.call_soon, self._resume)
 
@@ -128,11 +135,11 @@ class Driver:
             self._poll()
 
     def _resume(self) -> None:
-        self._is_yielding = False
+        self._yields -= 1
         self._poll()
 
     def _poll(self) -> None:
-        if self.sockets.aborted or self._is_catching_up or self._is_yielding:
+        if self.sockets.aborted or self._is_catching_up or self._yields:
             return
         self._polled_at = self.loop.time()
         self._will_poll = True
@@ -141,12 +148,16 @@ class Driver:
         try:
             self._check_sleep()
             self._drain(ready)
-            if ready:
+            if ready or self._after_events:
                 # A request is read and its answer is sent in one turn of the loop. Tasks that become ready by that
                 # wait for the next turn, so that a busy stream cannot starve the rest of the program.
                 for wakeup in ready:
                     wakeup.wake_now()
                 ready.clear()
+                while self._after_events:
+                    # Removed last, so that it is called again after an exception such as SystemExit.
+                    self._after_events[0]()
+                    self._after_events.popleft()
                 if self.sockets.aborted:
                     return
                 self._drain(ready)
@@ -158,6 +169,8 @@ class Driver:
             self._will_poll = False
             for wakeup in ready:
                 wakeup.wake_soon()
+            if self._after_events:
+                self.poll_soon()
         # A timer that is too early costs one empty poll, which is less than moving it for each message.
         if timeout is not None and (deadline := self.loop.time() + timeout) < self._deadline - TIMER_SLACK:
             if self._timer:
@@ -188,7 +201,7 @@ class Driver:
         self._poll()
 
     def _drain(self, ready: list[Wakeup]) -> None:
-        while not self._is_yielding and (event := self.host.poll()) is not None:
+        while not self._yields and (event := self.host.poll()) is not None:
             if type(event) is Send:
                 self.sockets.by_handle[event.socket].send(event.data)
             elif type(event) is Readable:

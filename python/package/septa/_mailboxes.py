@@ -3,18 +3,22 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
+from itertools import islice
 from typing import Self
 
 from ._calls import Calls
 from ._driver import Driver
 from ._native import Host
 from ._pacer import Pacer
+from ._peers import Peers
 from .errors import ClosedError
 
 # The most calls on messages in one turn of the event loop. Stops a loop of them from starving other tasks.
 CALLS_PER_TURN = 32
 # The same for receiving from topics. It exceeds a topic's queue, because publishers do not wait for the reader.
 TOPIC_READS_PER_TURN = 2048
+# The readers that a reader wakes when its turn ends. With two, a burst reaches all readers in a few turns of the loop.
+NEXT_READERS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,8 +32,10 @@ class Message:
 class Mailboxes:
     """The way from the handles of a node to its host. Holds an entry only while its task waits."""
 
-    def __init__(self, host: Host, command: Callable[[], Host], connect: Callable[[str], Awaitable[str]]) -> None:
-        self.host = host
+    def __init__(
+        self, host: Host, peers: Peers, command: Callable[[], Host], connect: Callable[[str], Awaitable[str]]
+    ) -> None:
+        self.host, self.peers = host, peers
         self.command, self.connect = command, connect
         self.calls = Calls()
         self._waiters: dict[Hashable, dict[asyncio.Future[None], None]] = {}
@@ -74,10 +80,6 @@ class Mailboxes:
     async def retry[T](self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Return the first result of `attempt` that is not None. Nothing is lost if this is cancelled."""
         await self.pace()
-        return await self.retry_unpaced(key, attempt)
-
-    async def retry_unpaced[T](self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
-        """Work like `retry`, for a caller that has paced itself."""
         while (result := attempt(self.command())) is None:
             await self.wait(key)
         return result
@@ -94,17 +96,22 @@ class Mailboxes:
             if not waiters:
                 del self._waiters[key]
 
-    def wake(self, key: Hashable) -> None:
-        """Make all tasks that wait try again. If only one did and were cancelled, the others would wait for ever."""
-        for future in self._waiters.get(key, ()):
-            if not future.done():
-                future.set_result(None)
+    def wake(self, key: Hashable, count: int | None = None) -> bool:
+        """Make all tasks that wait try again, or only the first `count`. Return whether any was woken."""
+        futures = list(islice((future for future in self._waiters.get(key, ()) if not future.done()), count))
+        for future in futures:
+            future.set_result(None)
+        return bool(futures)
 
-    def wake_topic_readers(self, handle: int) -> None:
+    def wake_topic_readers(self, handle: int, count: int) -> None:
         """Let the waiting readers of a topic run before the host takes in more. One poll could overflow its queue."""
-        if self._driver and handle in self._waiters:
-            self.wake(handle)
+        if self._driver and self.wake(handle, count):
             self._driver.yield_to_tasks()
+
+    def after_events(self, callback: Callable[[], None]) -> None:
+        """Call `Driver.after_events`, if the node has started."""
+        if self._driver:
+            self._driver.after_events(callback)
 
     def wake_all(self) -> None:
         """Wake every task."""
@@ -129,14 +136,21 @@ class Receiver:
         Once the node closes, this returns the messages that have arrived, and then raises ClosedError.
         """
         await self._pace()
+        has_waited = False
         try:
-            sender, data, _ = await self._mailboxes.retry_unpaced(self._handle, self._take)
+            while (received := self._take(self._mailboxes.command())) is None:
+                has_waited = True
+                await self._mailboxes.wait(self._handle)
         except ClosedError:
             # The host can need a poll to reach further messages.
             await asyncio.sleep(0)
             if not (received := self._take(self._mailboxes.command_even_if_closed())):
                 raise
-            sender, data, _ = received
+        finally:
+            # An event wakes only the first reader, and more messages may wait.
+            if has_waited:
+                self._wake_readers(NEXT_READERS)
+        sender, data, _ = received
         return Message(sender, data)
 
     def __aiter__(self) -> Self:
@@ -153,6 +167,9 @@ class Receiver:
 
     async def _pace(self) -> None:
         await self._mailboxes.pace()
+
+    def _wake_readers(self, count: int) -> None:
+        self._mailboxes.wake(self._handle, count)
 
     def _take(self, host: Host) -> tuple[str, bytes, int] | None:
         return host.receive(self._open_handle())

@@ -1,7 +1,6 @@
 """The channels, topics, requests and DHTs of a node, by name."""
 
 import asyncio
-from contextlib import suppress
 from typing import Any
 
 from . import events
@@ -73,13 +72,12 @@ class Named:
         """Resume the tasks that an event concerns."""
         match event:
             case events.Receivable(handle) if handle in self._requests:
-                with suppress(ClosedError):
-                    self._mailboxes.command()
-                    self._requests[handle]._start_handlers()
+                self._mailboxes.after_events(self._requests[handle]._start_handlers)
             case events.Receivable(handle) if any(topic._handle == handle for topic in self._topics.values()):
-                self._mailboxes.wake_topic_readers(handle)
+                self._mailboxes.wake_topic_readers(handle, 1)
             case events.Receivable(handle):
-                self._mailboxes.wake(handle)
+                # Only a channel can have several readers, and they wake each other.
+                self._mailboxes.wake(handle, 1)
             case events.Sendable(handle, peer):
                 self._mailboxes.wake((handle, peer))
             case events.Cancelled(request):

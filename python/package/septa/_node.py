@@ -112,14 +112,14 @@ class Node:
         self._has_relays, self._has_mdns = relays is not None, mdns
         self._multicast: Multicast | None = None
         self._interfaces: InterfaceWatch | None = None
-        self._mailboxes = Mailboxes(self._host, self._command, self._reach)
+        self._peers = Peers()
+        self._mailboxes = Mailboxes(self._host, self._peers, self._command, self._connect)
         self._named = Named(self._host, self._mailboxes)
         self._listen, self._listen_quic = split_listen(listen)
         self._announced = announce
         self._websocket = allowed_origins, trusted_proxies
         self._on_event = on_event
         self._handlers = Handlers(max_handlers)
-        self._peers = Peers()
         self._streams: WeakSet[Stream] = WeakSet()
         self._addresses: list[str] = []
         self._driver: Driver | None = None
@@ -240,7 +240,7 @@ class Node:
         if wait_for_ready is not None:
             self._host.set_wait_for_ready(handle, bool(wait_for_ready))
         stream = self._new_stream(handle, peer_id_of(peer), protocol)
-        was_connected = stream.peer in self._peers.connections and stream.peer not in self._peers.leaving
+        was_connected = self._peers.is_usable(stream.peer)
         try:
             refusal = await driver.negotiated(handle)
             if was_connected and isinstance(refusal, DialError):
@@ -553,11 +553,6 @@ class Node:
             if isinstance(event, events.DialFailed):
                 raise DialError(f"cannot connect to {peer_id}: {event.reason}")
         return peer_id
-
-    async def _reach(self, peer: str) -> str:
-        """Work like `connect`, but faster for the id of a connected peer."""
-        is_connected = peer in self._peers.connections and peer not in self._peers.leaving
-        return peer if is_connected else await self._connect(peer)
 
     def _new_stream(self, handle: int, peer: str, protocol: str) -> Stream:
         stream = Stream(self._running(), handle, peer, protocol)

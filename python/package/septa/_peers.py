@@ -1,11 +1,16 @@
 """The connected peers of a node, and the tasks that wait for news of one."""
 
 import asyncio
+from functools import lru_cache
 
+from . import _native
 from .errors import ClosedError
 from .events import Closed, DialFailed, Identified, Opened, OpenUnblocked, PingFailed, Pong
 
 News = Opened | Closed | DialFailed | Identified | OpenUnblocked | Pong | PingFailed
+
+# Parsing an id or an address costs more than a small message.
+peer_id_of = lru_cache(maxsize=1024)(_native.peer_id_of)
 
 
 class Peers:
@@ -15,8 +20,26 @@ class Peers:
         self.connections: dict[str, set[int]] = {}
         # The connected peers that the program has disconnected. Their connections take no new messages.
         self.leaving: set[str] = set()
+        # For each connected peer, the latest address that the host was given during the connection.
+        self._addresses: dict[str, str] = {}
         self._identities: dict[int, Identified] = {}
         self._waiters: dict[str, dict[asyncio.Future[News], tuple[type[News], ...]]] = {}
+
+    def shorten(self, peer: str) -> str:
+        """Return the id of a connected peer whose address the host has, and otherwise `peer` itself.
+
+        Pass the result to the host, which then need not parse and store the same address for each message.
+        """
+        if (peer_id := peer_id_of(peer)) == peer or not self.is_usable(peer_id):
+            return peer
+        if self._addresses.get(peer_id) == peer:
+            return peer_id
+        self._addresses[peer_id] = peer
+        return peer
+
+    def is_usable(self, peer: str) -> bool:
+        """Return whether `peer` is the id of a peer whose connection takes new messages."""
+        return peer in self.connections and peer not in self.leaving
 
     def identity(self, peer: str) -> Identified | None:
         """Return a connected peer's description of itself, if it has arrived."""
@@ -50,6 +73,7 @@ class Peers:
                     self.connections[peer] = others
                 else:
                     self.leaving.discard(peer)
+                    self._addresses.pop(peer, None)
         for future, kinds in self._waiters.get(peer, {}).items():
             if isinstance(event, kinds) and not future.done():
                 future.set_result(event)

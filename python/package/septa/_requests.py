@@ -1,13 +1,14 @@
 """The requests of a node, for asyncio."""
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from typing import Any
 
-from ._handlers import is_unstarted, note_handler, report
+from ._handlers import note_handler, report
 from ._mailboxes import Mailboxes, Message, as_bytes
 from ._native import Host
 from .errors import ClosedError, ConnectionLostError, DialError, Error, RequestRefusedError, RequestTimeoutError
@@ -26,11 +27,12 @@ class Requests:
         self._handler: RequestHandler | None = None
         self._context = copy_context()
         self._with_cancellation = False
-        # By request. The host limits those that are not answered.
-        self._tasks: dict[int, asyncio.Task[None]] = {}
-        self._senders: dict[int, str] = {}
+        # Both are by request. The host limits those that are not answered.
+        self._unstarted: OrderedDict[int, Message] = OrderedDict()
+        self._tasks: dict[int, asyncio.Task[Any]] = {}
         # The requests whose handlers wait for the end of the node.
         self._refused_early: set[int] = set()
+        host.set_serving(handle, False)
 
     @property
     def name(self) -> str:
@@ -81,14 +83,17 @@ class Requests:
     ) -> None:
         """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
 
+        Until this call, the node does not announce the name, and refuses requests as not handled. A Septa peer sends
+        them again until their timeout.
+
         To refuse, raise `RequestRefusedError("the reason")`. Any other exception refuses without its text, and goes to
         the loop's exception handler.
 
         A handler runs to its end even if the peer stops waiting, so that it is never cut between two steps. With
         `with_cancellation`, its task is cancelled then.
 
-        `max_handlers` states how many run at once. Further requests wait, as they do before this call, and peers take
-        turns. Under overload, those that could not be answered in time are refused early. By default, 1024 run at
+        `max_handlers` states how many run at once. Further requests wait, and peers take turns.
+        Under overload, those that could not be answered in time are refused early. By default, 1024 run at
         once, and a few more for each further peer.
         """
         if not callable(handler):
@@ -100,15 +105,17 @@ class Requests:
 
         self._handler, self._context = handler, copy_context()
         self._with_cancellation = with_cancellation
-        # A node that is not running has no requests.
+        # A node that is not running has no peers to tell.
         with suppress(RuntimeError, ClosedError):
             self._mailboxes.command()
-            self._start_handlers()
+        with suppress(ClosedError):
+            self._host.set_serving(self._handle, True)
 
     def __repr__(self) -> str:
         return f"<septa.Requests {self._name!r}>"
 
     async def _send(self, peer: str, data: bytes, seconds: float | None, wait_for_ready: bool | None) -> bytes:
+        peer = self._mailboxes.peers.shorten(peer)
         request = self._mailboxes.command()._connect_and_request(self._handle, peer, data, seconds)
         if wait_for_ready is not None:
             self._host.set_wait_for_ready(request, bool(wait_for_ready))
@@ -118,24 +125,37 @@ class Requests:
             self._mailboxes.command_even_if_closed().close(request)
 
     def _start_handlers(self) -> None:
-        while self._handler and (received := self._host.receive(self._handle)):
-            sender, data, request = received
-            work = self._answer(self._handler, request, Message(sender, data))
-            # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
-            task = self._tasks[request] = asyncio.Task(work, name=f"septa {self._name}", context=self._context.copy())
-            task.add_done_callback(partial(self._end, request))
-            self._senders[request] = sender
+        """Run each handler until it first waits, so that a quick response leaves in the poll that has read its request."""
+        # All are taken first. A handler that ends frees a place, and a long queue would hold up its response.
+        with suppress(ClosedError):
+            while received := self._mailboxes.command().receive(self._handle):
+                sender, data, request = received
+                self._unstarted[request] = Message(sender, data)
+
+        while self._handler and self._unstarted:
+            request, message = self._unstarted.popitem(last=False)
+            work = self._answer(self._handler, request, message)
+            task = None
+            try:
+                task = asyncio.Task(work, name=f"septa {self._name}", context=self._context.copy(), eager_start=True)
+            finally:
+                if task is None or task.done():
+                    self._end(request, task)
+                else:
+                    task.add_done_callback(partial(self._end, request))
 
     def _handle_cancelled(self, request: int) -> None:
-        if (task := self._tasks.get(request)) and (self._with_cancellation or is_unstarted(task)):
+        if self._with_cancellation and (task := self._tasks.get(request)):
             task.cancel()
 
     def _cancel_unstarted(self, peer: str) -> None:
-        for request, task in self._tasks.items():
-            if self._senders[request] == peer and is_unstarted(task):
-                task.cancel()
+        for request in [request for request, message in self._unstarted.items() if message.sender == peer]:
+            del self._unstarted[request]
+            self._end(request, None)
 
     async def _answer(self, handler: RequestHandler, request: int, message: Message) -> None:
+        if task := asyncio.current_task():
+            self._tasks[request] = task
         note_handler()
         try:
             try:
@@ -148,6 +168,7 @@ class Requests:
             with suppress(ConnectionLostError):
                 if request not in self._refused_early:
                     answer()
+                    self._mailboxes.command_even_if_closed()
         except Exception as error:
             report(self, error)
 
@@ -160,9 +181,8 @@ class Requests:
                     self._host.refuse(request, "the handler has closed its node")
 
     def _end(self, request: int, _: object) -> None:
-        del self._tasks[request]
-        del self._senders[request]
-        # This refuses the request unless it was answered. The task may have been cancelled before it began.
+        self._tasks.pop(request, None)
+        # This refuses the request unless it was answered.
         with suppress(ValueError):
             self._host.close(request)
         self._mailboxes.command_even_if_closed()

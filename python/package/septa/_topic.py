@@ -59,6 +59,9 @@ class Topic(Receiver):
         self._mailboxes.wake(self._handle)
         self._mailboxes.wake((self._handle, None))
 
+    def _wake_readers(self, count: int) -> None:
+        self._mailboxes.wake_topic_readers(self._handle, count)
+
     async def _pace(self) -> None:
         await self._mailboxes.pace_topic_reader()
 
