@@ -1,4 +1,4 @@
-"""Compares the C example with the `mio` example, and `septa.Node` with asyncio's streams. `run` builds them first."""
+"""Compares the C example with the `mio` example, and the Python package with other libraries. `run` builds them."""
 
 import argparse
 import random
@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from math import comb
 from pathlib import Path
 from statistics import median
+from tempfile import TemporaryDirectory
 from typing import IO, cast
 
 TIMEOUT_SECONDS = 120
@@ -80,6 +81,25 @@ def compare(variants: list[Variant], workload: Workload, rounds: int) -> None:
         print_row(workload.name, variant.name, workload.figure(median(seconds)), ratio)
 
 
+def compare_messages(rounds: int, divisor: int) -> None:
+    """Compares Python's requests and channels with grpcio and websockets."""
+    program = (sys.executable, "-I", str(Path(__file__).with_name("messages.py")))
+    workloads = {
+        1: Workload("one caller", 100, 3000 // divisor),
+        64: Workload("64 callers", 100, 64 * (100 // divisor)),
+        0: Workload("one way", 100, 20_000 // divisor),
+    }
+    with TemporaryDirectory() as folder:
+        new_certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout key.pem -out cert.pem"
+        name = "-subj /CN=bench -addext subjectAltName=IP:127.0.0.1"
+        command = ["openssl", *new_certificate.split(), *name.split()]
+        subprocess.run(command, cwd=folder, check=True, capture_output=True)
+
+        for callers, workload in workloads.items():
+            libraries = "septa", "grpcio", "websockets"
+            compare([Variant(it, (*program, it, folder, str(callers))) for it in libraries], workload, rounds)
+
+
 def print_row(workload: str, variant: str, figure: str, ratio: str) -> None:
     print(f"{workload:<12}{variant:<14}{figure:>10}   {ratio}".rstrip(), flush=True)
 
@@ -89,7 +109,7 @@ def main() -> None:
     parser.add_argument("mio", help=argparse.SUPPRESS)
     parser.add_argument("c", help=argparse.SUPPRESS)
     parser.add_argument("--rounds", type=int, default=21, help="default: %(default)s")
-    parser.add_argument("--only", choices=["c", "python"], help="default: both")
+    parser.add_argument("--only", choices=["c", "python", "messages"], help="default: all")
     parser.add_argument("--smoke", action="store_true", help="one tiny round with the programs that .ci/run has built")
     options = parser.parse_args()
     if options.rounds < 1:
@@ -107,6 +127,8 @@ def main() -> None:
         if options.only in (None, name):
             compare(variants, Workload("round trip", 100, 3000 // divisor), rounds)
             compare(variants, Workload("bulk", 100_000_000 // divisor, 1), rounds)
+    if options.only in (None, "messages"):
+        compare_messages(rounds, divisor)
 
 
 if __name__ == "__main__":
