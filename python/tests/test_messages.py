@@ -253,6 +253,38 @@ async def test_requests_wait_for_a_handler_and_for_their_turn() -> None:
         assert [int(answer) for answer in await calls] == list(range(500))
 
 
+async def test_a_node_that_only_calls_does_not_announce_the_name_and_refuses_as_not_handled() -> None:
+    async with septa.Node() as far, septa.Node() as near:
+        far.requests("/length/1")
+        assert "/length/1" not in (await near.identify(far.addresses[0])).protocols
+        with pytest.raises(septa.StreamRefusedError) as refusal:
+            await near.requests("/length/1").request(far.peer_id, b"", wait_for_ready=False)
+        assert refusal.value.is_unhandled
+
+        far.requests("/length/1").serve(length)
+        async with septa.Node() as later:
+            assert "/length/1" in (await later.identify(far.addresses[0])).protocols
+
+
+async def test_a_message_wakes_few_readers_and_a_cancelled_one_stalls_none(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts = 0
+    take = septa.Channel._take
+
+    def counted_take(channel: septa.Channel, host: septa.Host) -> tuple[str, bytes, int] | None:
+        nonlocal attempts
+        attempts += 1
+        return take(channel, host)
+
+    monkeypatch.setattr(septa.Channel, "_take", counted_take)
+    async with pair() as (near, far):
+        readers = [await waiting(far.channel("jobs").recv()) for _ in range(200)]
+        for cancelled, reader in zip(readers[::2], readers[1::2], strict=True):
+            await near.channel("jobs").send(far.peer_id, b"job")
+            cancelled.cancel()
+            assert (await reader).data == b"job"
+    assert attempts <= 5 * len(readers)
+
+
 async def test_each_failure_of_a_request_has_its_exception() -> None:
     async def handler(request: septa.Message) -> bytes:
         if request.data == b"bug":
@@ -271,7 +303,7 @@ async def test_each_failure_of_a_request_has_its_exception() -> None:
             with pytest.raises(septa.RequestRefusedError, match=reason):
                 await near.requests("fail").request(far.peer_id, data)
         assert reported == [KeyError, septa.Error]
-        far.requests("silent")
+        far.requests("silent").serve(lambda _: asyncio.Future[bytes](), with_cancellation=True)
         with pytest.raises(septa.RequestTimeoutError):
             await near.requests("silent").request(far.peer_id, b"", timeout=0.01)
         call = await waiting(near.requests("silent").request(far.peer_id, b""))

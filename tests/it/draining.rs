@@ -12,6 +12,16 @@ use crate::typed::{with_server, with_server_in};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Makes a handle serve, so that the requests of peers wait until a test takes them.
+async fn serving<Q, R>(requests: septa::TypedRequests<Q, R>) -> septa::TypedRequests<Q, R> {
+    tokio::select! {
+        biased;
+        _ = requests.untyped().next() => panic!("no peer has sent a request"),
+        () = async {} => {}
+    }
+    requests
+}
+
 #[test]
 fn a_handler_outlives_its_caller_and_is_reported_if_a_shutdown_cuts_it_off() {
     with_server(|cx, server| async move {
@@ -194,7 +204,7 @@ fn a_protocol_whose_handle_was_dropped_before_the_shutdown_is_not_called_unsuppo
             pending().await
         })?;
         let _busy = cx.node().open(server.peer_id(), "/busy/1").await?;
-        drop(server.typed_requests::<(), ()>("/job/1", Format::Json)?);
+        drop(serving(server.typed_requests::<(), ()>("/job/1", Format::Json)?).await);
         let peer = server.peer_id();
         let shutdown = cx.spawn(async move {
             assert!(server.shutdown_gracefully(30 * SECOND).await.is_err());
@@ -214,7 +224,7 @@ fn requests_that_wait_for_room_do_not_run_into_the_read_timeout() {
     with_server(|cx, server| async move {
         let protocol = ProtocolId::from_static("/job/1");
         let little_room = RequestOptions { max_received_bytes: 1, ..RequestOptions::default() };
-        let incoming = server.unprefixed_exchanges(protocol, little_room)?.typed::<u8, u8>(Format::Json);
+        let incoming = serving(server.unprefixed_exchanges(protocol, little_room)?.typed::<u8, u8>(Format::Json)).await;
         let jobs = cx.node().typed_requests::<u8, u8>("/job/1", Format::Json)?.with_timeout(100 * SECOND);
 
         let mut calls = Vec::new();
@@ -262,7 +272,7 @@ fn calls_beyond_the_room_of_a_server_with_lower_limits_wait() {
 #[test]
 fn queued_calls_are_not_sent_in_the_moment_before_their_deadline() {
     with_server(|cx, server| async move {
-        let _never_taken = server.typed_requests::<(), ()>("/job/1", Format::Json)?;
+        let _never_taken = serving(server.typed_requests::<(), ()>("/job/1", Format::Json)?).await;
         let jobs = cx.node().typed_requests::<(), ()>("/job/1", Format::Json)?;
 
         let mut calls = Vec::new();

@@ -3,7 +3,10 @@
 use std::{assert_matches, collections::BTreeMap, pin::pin};
 
 use bytes::Bytes;
-use futures_util::future::{Either, join, join3, select};
+use futures_util::{
+    FutureExt,
+    future::{Either, join, join3, select},
+};
 use septa_core::{
     PeerId, ProtocolId,
     node::{Config, RateLimits},
@@ -35,8 +38,8 @@ impl World {
         let mut options = RequestOptions::default();
         // One that is left would block the next one.
         options.config.max_pending = 2;
-        let many = Self::with(ends, |node| node.requests("contract", options.clone()).unwrap()).await;
-        let one = Self::with(ends, |node| node.exchanges(EXCHANGE, options.clone()).unwrap()).await;
+        let many = Self::with(ends, |node| serving(node.requests("contract", options.clone()).unwrap())).await;
+        let one = Self::with(ends, |node| serving(node.exchanges(EXCHANGE, options.clone()).unwrap())).await;
         [many, one]
     }
 
@@ -139,4 +142,10 @@ pub async fn a_broadcast_has_a_result_for_each(ends: &Ends) {
         assert_eq!(results, BTreeMap::from(expected));
         join(clean_up(&carol), world.end()).await;
     }
+}
+
+/// Makes a handle serve, so that the requests of peers wait until a test takes them.
+pub(crate) fn serving(requests: Requests) -> Requests {
+    assert!(requests.next().now_or_never().is_none());
+    requests
 }

@@ -81,8 +81,8 @@ async fn exchanges_ask_and_answer() {
     let (node, mut options) = (node(), RequestOptions::default());
     options.config.max_message_len = MAX_LEN;
     let requests = node.unprefixed_exchanges(ProtocolId::from_static(NAME), options).unwrap();
-    let (peer, response) = rust_peer(&node).await;
-    let request = timeout(ANSWER, requests.next()).await.unwrap().unwrap();
+    let (request, (peer, response)) = tokio::join!(timeout(ANSWER, requests.next()), rust_peer(&node));
+    let request = request.unwrap().unwrap();
     assert_eq!(&request.body()[..], b"9");
     request.respond(text(MAX_LEN)).unwrap();
     assert_eq!(response.await, Ok(MAX_LEN));

@@ -22,6 +22,7 @@ use super::{
     scenes::{SECOND, absent},
     stage::Stage,
 };
+use crate::requests::serving;
 
 pub(super) fn messaging() -> Vec<Snapshot> {
     let stage = Stage::new(|builder| builder);
@@ -41,7 +42,8 @@ pub(super) fn messaging() -> Vec<Snapshot> {
 pub(super) fn requesting() -> Vec<Snapshot> {
     let stage = Stage::new(|builder| builder);
     let peer = stage.connected(|builder| builder);
-    let [near, far] = [&stage.node, &peer].map(|node| node.requests("sum", RequestOptions::default()).unwrap());
+    let [near, far] =
+        [&stage.node, &peer].map(|node| serving(node.requests("sum", RequestOptions::default()).unwrap()));
     near.set_circuit_breaker(Some(CircuitBreaker { timeouts: 1, pause: SECOND }));
     near.set_inbound_limits(InboundLimits::default().per_peer(Rate { burst: 1, interval: 60 * SECOND }));
     for (from, to, id) in [(&near, &far, peer.peer_id()), (&far, &near, stage.node.peer_id())] {
@@ -56,7 +58,8 @@ pub(super) fn requesting() -> Vec<Snapshot> {
     }
 
     // No handler takes these, so the third is refused early.
-    let [_server, client] = [&stage.node, &peer].map(|node| node.requests("slow", RequestOptions::default()).unwrap());
+    let [_server, client] =
+        [&stage.node, &peer].map(|node| serving(node.requests("slow", RequestOptions::default()).unwrap()));
     for expected in ["timed_out", "timed_out", "overloaded"] {
         assert_eq!(stage.run(client.request(stage.node.peer_id(), "", SECOND)).unwrap_err().code(), expected);
     }

@@ -51,12 +51,19 @@ enum Mode {
 
 const MODES: [Mode; 2] = [Mode::Many, Mode::One];
 
+/// Makes a handle serve, so that the requests of peers wait until a test takes them.
+pub(crate) fn serving(requests: Requests) -> Requests {
+    assert!(requests.next().now_or_never().is_none());
+    requests
+}
+
 impl Mode {
     fn open(self, nodes: &Nodes, number: usize, options: RequestOptions) -> Result<Requests, RequestsError> {
-        match self {
+        let requests = match self {
             Self::Many => nodes.nodes[number].requests(NAME, options),
             Self::One => nodes.nodes[number].exchanges(ProtocolId::from_static(ONE), options),
-        }
+        };
+        requests.map(serving)
     }
 
     fn protocol(self) -> ProtocolId {

@@ -38,10 +38,10 @@ pub(in crate::nodes) enum Request {
 impl Subject {
     pub(in crate::nodes) fn requests(&self, mode: Mode, options: RequestOptions) -> Requests {
         match &self.inner {
-            Inner::Async { node, .. } => Requests::Async(match mode {
+            Inner::Async { node, .. } => Requests::Async(crate::requests::serving(match mode {
                 Mode::Multiplexed => node.requests(NAME, options).unwrap(),
                 Mode::Exchanges => node.exchanges(EXCHANGE, options).unwrap(),
-            }),
+            })),
             Inner::Host { embedded, .. } => {
                 let machine = match mode {
                     Mode::Multiplexed => requests::Requests::named(self.id, NAME, options),
