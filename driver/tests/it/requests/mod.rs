@@ -53,7 +53,7 @@ const MODES: [Mode; 2] = [Mode::Many, Mode::One];
 
 /// Makes a handle serve, so that the requests of peers wait until a test takes them.
 pub(crate) fn serving(requests: Requests) -> Requests {
-    assert!(requests.next().now_or_never().is_none());
+    assert!(requests.next().now_or_never().flatten().is_none());
     requests
 }
 
