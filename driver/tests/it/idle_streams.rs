@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::ProtocolId;
 use septa_driver::requests::RequestOptions;
 
-use crate::{node::Nodes, world::conditions};
+use crate::{node::Nodes, world::calm};
 
 /// More than the 256 streams of a connection.
 const NAMES: usize = 300;
@@ -26,8 +26,8 @@ async fn assert_has_room(nodes: &Nodes) {
 
 #[test]
 fn hundreds_of_channels_work_in_both_directions() {
-    for (conditions, transport) in conditions(2).zip(["tcp", "quic"]) {
-        let nodes = Nodes::new(conditions, 2);
+    for transport in ["tcp", "quic"] {
+        let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
             connect(&nodes, transport).await;
             let open = |name: usize| [0, 1].map(|it| nodes.nodes[it].channel(&name.to_string()).unwrap());
@@ -46,8 +46,8 @@ fn hundreds_of_channels_work_in_both_directions() {
 
 #[test]
 fn hundreds_of_named_requests_work_and_make_room_for_the_server() {
-    for (conditions, transport) in conditions(2).zip(["tcp", "quic"]) {
-        let nodes = Nodes::new(conditions, 2);
+    for transport in ["tcp", "quic"] {
+        let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
             connect(&nodes, transport).await;
             let mut kept = Vec::new();

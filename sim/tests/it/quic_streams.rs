@@ -1,6 +1,10 @@
 //! Nodes on QUIC that get more streams than they have room for.
 
-use std::time::Duration;
+use std::{
+    pin::pin,
+    task::{Context, Waker},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use septa_core::{
@@ -119,6 +123,8 @@ fn exchanges_beyond_the_limit_or_the_rate_of_a_peer_wait() {
         let (simulation, server, addr) = server(|node| node);
         let requests = server.exchanges(ECHO, RequestOptions::default()).unwrap();
         requests.set_inbound_limits(rates);
+        // Begins to serve, so that the requests wait.
+        assert!(pin!(requests.next()).poll(&mut Context::from_waker(Waker::noop())).is_pending());
         let client = Client::start(&simulation, 2, &addr, 200, REQUEST);
 
         simulation.spawn("server", async move {

@@ -98,6 +98,11 @@ impl Entry {
         }
     }
 
+    /// Whether the peer has opened the stream, and its output is tracked.
+    fn is_response(&self) -> bool {
+        matches!(self.purpose, Purpose::Expected | Purpose::Answered)
+    }
+
     /// Whether a release cancels the response: the request was short, and its response was wanted.
     ///
     /// In any other case, the peer may write while it still works through an upload.
@@ -202,8 +207,7 @@ impl Streams {
     pub(in crate::connection) fn excuse_sent_responses(&mut self) {
         let mut responses = self.session.released();
         responses.retain(|id| self.session.output_state(*id).is_some_and(|state| state.is_response));
-        responses
-            .extend(self.entries.iter().filter(|(_, entry)| entry.purpose == Purpose::Expected).map(|(id, _)| *id));
+        responses.extend(self.entries.iter().filter(|(_, entry)| entry.is_response()).map(|(id, _)| *id));
         for id in responses {
             if self.session.outstanding(id, Purpose::Expected) != Outstanding::Unsent {
                 self.end_output(id, Outcome::Cancelled);
@@ -234,7 +238,7 @@ impl Streams {
         if let Some(state) = self.session.output_state(id) {
             *state = entry.output.take();
             state.gossip_tail = entry.gossip_tail();
-            state.is_response = entry.purpose == Purpose::Expected;
+            state.is_response = entry.is_response();
         }
 
         // Only Septa is known to keep the request after a reset.
