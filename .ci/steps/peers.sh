@@ -83,7 +83,8 @@ lint_peers() {
         # Here because they import the installed wheel.
         "$peers/py/bin/ruff" check --config benches/bindings/ruff.toml "${septa_users[@]}"
         "$peers/py/bin/ruff" format --check --config benches/bindings/ruff.toml "${septa_users[@]}"
-        "$venv/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy
+        "$venv/bin/pip" install --quiet --disable-pip-version-check --constraint python/constraints.txt mypy \
+            -r benches/bindings/requirements.txt
         "$venv/bin/mypy" --strict "${septa_users[@]}"
     fi
 }

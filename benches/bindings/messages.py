@@ -10,15 +10,16 @@ import itertools
 import ssl
 import sys
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import cast
 
 import grpc
-import septa
 import websockets
+
+import septa
 
 # Bytes of the number with which a WebSocket's response names its request.
 NUMBER_LEN = 4
@@ -72,7 +73,10 @@ async def listen_grpcio(certificates: Path) -> None:
     async def count(messages: AsyncIterator[bytes], _: object) -> bytes:
         return str(sum([len(message) async for message in messages])).encode()
 
-    methods = {"Echo": grpc.unary_unary_rpc_method_handler(echo), "Count": grpc.stream_unary_rpc_method_handler(count)}
+    methods: dict[str, grpc.RpcMethodHandler[bytes, bytes]] = {
+        "Echo": grpc.unary_unary_rpc_method_handler(echo),
+        "Count": grpc.stream_unary_rpc_method_handler(count),
+    }
     server = grpc.aio.server(handlers=[grpc.method_handlers_generic_handler("Bench", methods)])
     pair = (certificates / "key.pem").read_bytes(), (certificates / "cert.pem").read_bytes()
     port = server.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([pair]))
@@ -84,16 +88,18 @@ async def listen_grpcio(certificates: Path) -> None:
 async def dial_grpcio(certificates: Path, port: str) -> AsyncIterator[Client]:
     credentials = grpc.ssl_channel_credentials((certificates / "cert.pem").read_bytes())
     async with grpc.aio.secure_channel(f"127.0.0.1:{port}", credentials, [("grpc.enable_http_proxy", 0)]) as channel:
+        echo: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/Bench/Echo")
+        upload: grpc.aio.StreamUnaryMultiCallable[bytes, bytes] = channel.stream_unary("/Bench/Count")
 
         async def send_all(message: bytes, count: int) -> int:
-            return int(await channel.stream_unary("/Bench/Count")(itertools.repeat(message, count)))
+            return int(await upload(itertools.repeat(message, count)))
 
-        yield Client(channel.unary_unary("/Bench/Echo"), send_all)
+        yield Client(echo, send_all)
 
 
 async def listen_websockets(certificates: Path) -> None:
-    async def handle(socket: Any) -> None:
-        if socket.request.path == "/echo":
+    async def handle(socket: websockets.ServerConnection) -> None:
+        if socket.request and socket.request.path == "/echo":
             # A task for each request, as the other two have.
             async with asyncio.TaskGroup() as handlers:
                 async for request in socket:
@@ -113,17 +119,20 @@ async def listen_websockets(certificates: Path) -> None:
 
 @asynccontextmanager
 async def dial_websockets(certificates: Path, port: str) -> AsyncIterator[Client]:
-    options = {"ssl": ssl.create_default_context(cafile=certificates / "cert.pem"), "compression": None, "proxy": None}
+    context = ssl.create_default_context(cafile=certificates / "cert.pem")
     pending: dict[bytes, asyncio.Future[bytes]] = {}
     numbers = itertools.count()
 
+    def connect(path: str) -> websockets.connect:
+        return websockets.connect(f"wss://127.0.0.1:{port}{path}", ssl=context, compression=None, proxy=None)
+
     async def read_responses() -> None:
-        async for response in calls:
+        async for response in cast("AsyncIterable[bytes]", calls):
             pending.pop(response[:NUMBER_LEN]).set_result(response[NUMBER_LEN:])
 
     async def call(request: bytes) -> bytes:
         number = next(numbers).to_bytes(NUMBER_LEN)
-        response = pending[number] = asyncio.get_running_loop().create_future()
+        response = pending[number] = asyncio.Future[bytes]()
         await calls.send(number + request)
         return await response
 
@@ -133,11 +142,7 @@ async def dial_websockets(certificates: Path, port: str) -> AsyncIterator[Client
         await messages.send(b"")
         return int(await messages.recv())
 
-    async with (
-        asyncio.TaskGroup() as tasks,
-        websockets.connect(f"wss://127.0.0.1:{port}/echo", **options) as calls,
-        websockets.connect(f"wss://127.0.0.1:{port}/count", **options) as messages,
-    ):
+    async with asyncio.TaskGroup() as tasks, connect("/echo") as calls, connect("/count") as messages:
         tasks.create_task(read_responses())
         yield Client(call, send_all)
 

@@ -575,7 +575,8 @@ impl Host {
     /// The result is (sender, data, the number of a peer's request or 0). After None, `Receivable` follows.
     fn receive<'py>(&self, py: Python<'py>, handle: u64) -> PyResult<Option<Received<'py>>> {
         let message = self.with(|host, _| Ok(unless_blocked(host.receive(handle))))?.map_err(request_exception)?;
-        Ok(message.map(|message| (self.peer_texts.get(py, message.peer), PyBytes::new(py, &message.data), message.request)))
+        Ok(message
+            .map(|message| (self.peer_texts.get(py, message.peer), PyBytes::new(py, &message.data), message.request)))
     }
 
     /// Return the number of a DHT, which the first call joins; see `Node.dht`.

@@ -70,7 +70,7 @@ class Driver:
             self.loop.call_soon(self._poll)
 
     def after_events(self, callback: Callable[[], None]) -> None:
-        """Call `callback` in this poll, once its events are handled. The output of the callback leaves in the same poll."""
+        """Call `callback` once the events of this poll are handled, so that its output leaves in the same poll."""
         self._after_events.append(callback)
 
     def read_first(self) -> None:

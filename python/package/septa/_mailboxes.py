@@ -38,7 +38,7 @@ class Mailboxes:
         self.host, self.peers = host, peers
         self.command, self.connect = command, connect
         self.calls = Calls()
-        self._waiters: dict[Hashable, dict[asyncio.Future[None], None]] = {}
+        self._waiters: dict[Hashable, dict[object, asyncio.Future[None]]] = {}
         self._driver: Driver | None = None
         self._pacer: Pacer | None = None
         self._topic_pacer: Pacer | None = None
@@ -80,25 +80,31 @@ class Mailboxes:
     async def retry[T](self, key: Hashable, attempt: Callable[[Host], T | None]) -> T:
         """Return the first result of `attempt` that is not None. Nothing is lost if this is cancelled."""
         await self.pace()
-        while (result := attempt(self.command())) is None:
-            await self.wait(key)
-        return result
+        if (result := attempt(self.command())) is not None:
+            return result
+        return await self.wait_for(key, lambda: attempt(self.command()))
 
     async def wait(self, key: Hashable) -> None:
         """Wait for `wake`. The key is a handle for receiving, and a handle with a peer or None for sending."""
-        future = asyncio.get_running_loop().create_future()
-        waiters = self._waiters.setdefault(key, {})
-        waiters[future] = None
+        await self.wait_for(key, lambda: True)
+
+    async def wait_for[T](self, key: Hashable, attempt: Callable[[], T | None]) -> T:
+        """Call `attempt` after each `wake`, until its result is not None. The task keeps its place in the line."""
+        waiters, place = self._waiters.setdefault(key, {}), object()
         try:
-            await future
+            while True:
+                future = waiters[place] = asyncio.get_running_loop().create_future()
+                await future
+                if (result := attempt()) is not None:
+                    return result
         finally:
-            del waiters[future]
+            del waiters[place]
             if not waiters:
                 del self._waiters[key]
 
     def wake(self, key: Hashable, count: int | None = None) -> bool:
         """Make all tasks that wait try again, or only the first `count`. Return whether any was woken."""
-        futures = list(islice((future for future in self._waiters.get(key, ()) if not future.done()), count))
+        futures = list(islice((future for future in self._waiters.get(key, {}).values() if not future.done()), count))
         for future in futures:
             future.set_result(None)
         return bool(futures)
@@ -136,20 +142,14 @@ class Receiver:
         Once the node closes, this returns the messages that have arrived, and then raises ClosedError.
         """
         await self._pace()
-        has_waited = False
         try:
-            while (received := self._take(self._mailboxes.command())) is None:
-                has_waited = True
-                await self._mailboxes.wait(self._handle)
+            received = self._take(self._mailboxes.command()) or await self._wait_and_take()
         except ClosedError:
             # The host can need a poll to reach further messages.
             await asyncio.sleep(0)
-            if not (received := self._take(self._mailboxes.command_even_if_closed())):
+            if not (last := self._take(self._mailboxes.command_even_if_closed())):
                 raise
-        finally:
-            # An event wakes only the first reader, and more messages may wait.
-            if has_waited:
-                self._wake_readers(NEXT_READERS)
+            received = last
         sender, data, _ = received
         return Message(sender, data)
 
@@ -167,6 +167,13 @@ class Receiver:
 
     async def _pace(self) -> None:
         await self._mailboxes.pace()
+
+    async def _wait_and_take(self) -> tuple[str, bytes, int]:
+        try:
+            return await self._mailboxes.wait_for(self._handle, lambda: self._take(self._mailboxes.command()))
+        finally:
+            # An event wakes only the first reader, and more messages may wait.
+            self._wake_readers(NEXT_READERS)
 
     def _wake_readers(self, count: int) -> None:
         self._mailboxes.wake(self._handle, count)

@@ -10,7 +10,6 @@ from ._mailboxes import Mailboxes
 from ._native import Host
 from ._requests import Requests
 from ._topic import Topic
-from .errors import ClosedError
 
 
 class Named:

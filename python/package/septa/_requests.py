@@ -125,7 +125,7 @@ class Requests:
             self._mailboxes.command_even_if_closed().close(request)
 
     def _start_handlers(self) -> None:
-        """Run each handler until it first waits, so that a quick response leaves in the poll that has read its request."""
+        """Run each handler until it first waits, so that a quick response leaves in the poll of its request."""
         # All are taken first. A handler that ends frees a place, and a long queue would hold up its response.
         with suppress(ClosedError):
             while received := self._mailboxes.command().receive(self._handle):
