@@ -63,7 +63,8 @@ async fn septa_puts_and_gets_at(program: Program) {
     }
 
     // Only go and js select as servers.
-    let worse = if matches!(program, Program::Go | Program::OldGo | Program::Js) { Err(Error::Superseded) } else { Ok(1) };
+    let worse =
+        if matches!(program, Program::Go | Program::OldGo | Program::Js) { Err(Error::Superseded) } else { Ok(1) };
     assert_eq!(writer.put(key("/max/short"), "3").await, Ok(1));
     assert_eq!(writer.put(key("/max/short"), "2").await, worse);
 
