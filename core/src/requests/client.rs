@@ -521,6 +521,8 @@ impl Client {
 }
 
 /// Tells a peer that does not serve the protocol yet from one that is leaving. Both refuse a request as not handled.
+///
+/// Identify and the notice of a shutdown can each be a second late. Until then, only the cause in an error can be wrong.
 fn cause_of_refusal(io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Obstacle {
     let usability = io.transport.usability(stream.connection);
     let remote = io.transport.arrival(stream.connection).and_then(|arrival| arrival.info);

@@ -209,7 +209,8 @@ impl Streams {
         responses.retain(|id| self.session.output_state(*id).is_some_and(|state| state.is_response));
         responses.extend(self.entries.iter().filter(|(_, entry)| entry.is_response()).map(|(id, _)| *id));
         for id in responses {
-            if self.session.outstanding(id, Purpose::Expected) != Outstanding::Unsent {
+            let purpose = self.entries.get(&id).map_or_else(|| self.session.purpose(id), |entry| entry.purpose);
+            if self.session.outstanding(id, purpose) != Outstanding::Unsent {
                 self.end_output(id, Outcome::Cancelled);
             }
         }

@@ -53,6 +53,8 @@ pub fn a_shutdown_drains(ends: &Ends) {
                 for round in 1.. {
                     match near.request(&bob, b"late", MOMENT * round).await.unwrap_err() {
                         error @ RequestError::PeerShuttingDown { .. } if error.is_unhandled() => break,
+                        // The server has only just begun to serve, so identify can lag behind for a second.
+                        error @ RequestError::Unsupported { .. } => assert!(error.is_unhandled()),
                         error => assert_eq!(error, RequestError::TimedOut { peer: bob.id }),
                     }
                 }
