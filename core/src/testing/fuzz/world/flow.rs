@@ -24,12 +24,14 @@ struct Costs {
 
 impl World<'_> {
     /// Drives the machine until it rests, while the peers do nothing.
+    #[cfg(feature = "testing")]
     pub(crate) fn settle(&mut self) {
         self.main.settle(self.now, self.log);
         self.main.node.released.clear();
     }
 
     /// Lets the peers read until the output ends. After [`Step::Read`](super::Step::Read) it cannot be split.
+    #[cfg(feature = "testing")]
     pub(crate) fn drain(&mut self) {
         self.settle();
         self.note(Line::new(Who::Other, "the peers accept all streams and read all output"));
