@@ -276,3 +276,25 @@ fn the_text_of_the_error_names_a_few_losses_and_counts_the_rest() {
         Ok(())
     });
 }
+
+#[test]
+fn data_that_a_deadline_leaves_unread_fails_a_shutdown_although_no_receipt_is_sent() {
+    on_both_transports(|cx, server| async move {
+        let upload = ProtocolId::from_static("/upload/1");
+        let _never_accepted = server.accept(upload.clone())?;
+        let _never_read = server.channel("jobs")?;
+        let mut stream = cx.node().open(server.peer_id(), upload.as_str()).await?;
+        stream.send(b"file").await?;
+        stream.finish()?;
+        drop(stream);
+        let jobs = cx.node().channel("jobs")?;
+        jobs.send(server.peer_id(), b"job").await?;
+        cx.sleep(SECOND).await;
+
+        let of_server = server.shutdown_gracefully(SECOND).await.unwrap_err();
+        assert!(of_server.to_string().contains(upload.as_str()), "{of_server}");
+        let of_client = cx.node().shutdown_gracefully(ENOUGH).await.unwrap_err();
+        assert!(of_client.to_string().contains("jobs"), "{of_client}");
+        Ok(())
+    });
+}
