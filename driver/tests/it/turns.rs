@@ -12,7 +12,10 @@ use std::{
 
 use futures_util::FutureExt;
 use septa_core::Format;
-use septa_driver::{content::Content, mesh::Mesh};
+use septa_driver::{
+    content::{Config, Content},
+    mesh::Mesh,
+};
 
 use crate::{node::Nodes, world::calm};
 
@@ -118,7 +121,9 @@ fn an_acknowledgement_wakes_few_of_the_flushes() {
 #[test]
 fn a_free_place_wakes_few_of_the_fetches() {
     let nodes = connected();
-    let [fetcher, provider] = [0, 1].map(|it| nodes.run(Content::builder(&nodes.nodes[it]).open()).unwrap());
+    let config = Config { max_fetches: 1, ..Config::default() };
+    let [fetcher, provider] =
+        [0, 1].map(|it| nodes.run(Content::builder(&nodes.nodes[it]).config(config.clone()).open()).unwrap());
     let ids = Vec::from_iter((0..TASKS).map(|it| nodes.run(provider.add_bytes(it.to_string())).unwrap()));
     let tasks = Tasks::default();
     for id in ids {
