@@ -44,14 +44,15 @@ def find_libraries(options: list[str]) -> tuple[list[str], Path]:
     metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--locked", "--format-version=1"], cwd=ROOT))
     members = [node for node in metadata["resolve"]["nodes"] if node["id"] in metadata["workspace_members"]]
     direct = {each for node in members for each in node["dependencies"]}
+    versions = {each["id"]: [*map(int, re.findall(r"\d+", each["version"]))] for each in metadata["packages"]}
 
     build = ["cargo", "build", "--profile=test", "--message-format=json-render-diagnostics", *options]
     messages = map(json.loads, subprocess.check_output(build, cwd=ROOT).splitlines())
     artifacts = [each for each in messages if each["reason"] == "compiler-artifact"]
 
     libraries, folders, programs = {}, set(), {}
-    # A crate that a build script uses too is built twice. That copy is never optimised, so the other comes later.
-    for artifact in sorted(artifacts, key=lambda each: each["profile"]["opt_level"]):
+    # The last artifact of a name counts. That is the latest version, and not a build script's unoptimised copy.
+    for artifact in sorted(artifacts, key=lambda each: (versions[each["package_id"]], each["profile"]["opt_level"])):
         name = artifact["target"]["name"]
         if artifact["target"]["kind"] == ["bin"] and not artifact["profile"]["test"]:
             programs[name] = artifact["executable"]
