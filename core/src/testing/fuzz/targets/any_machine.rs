@@ -18,7 +18,8 @@ use crate::{
 /// `command` is called in between, with some of the fuzzer's bytes: use it for the machine's own methods and to check
 /// its invariants. Returns the stopped carrier, for further checks.
 ///
-/// A [`Fuzzer`](crate::testing::fuzz::Fuzzer) finds more: it takes sample messages, watches memory and threads, and shrinks a failure.
+/// A [`Fuzzer`](crate::testing::fuzz::Fuzzer) finds more: it takes sample messages, watches memory and threads, and
+/// shrinks a failure.
 ///
 /// # Panics
 /// The machine panics, or never comes to rest without input, or writes more than 16 MiB without input, or the carrier
